@@ -125,7 +125,7 @@ func goTestsOf(t *testing.T, target string) []goTest {
 	cmd.Dir = tree
 	cmd.Env = []string{ // with CI, scripts/test runs the labs without root too
 		"PATH=" + filepath.Join(tree, "path") + ":" + os.Getenv("PATH"), "TMPDIR=" + tree, "TREE=" + tree, "SOURCE=" + source, "CI=true",
-		"CCM_CILIUM=" + tree,
+		"CCM_CILIUM=" + tree, "CCM_CALICO=" + tree,
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("make %s with a fake go command: %v\n%s", target, err, out)

@@ -58,7 +58,7 @@ func runScript(t *testing.T, arguments string, env ...string) (string, error) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("../../scripts/test", strings.Fields(arguments)...)
-	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "CCM_CILIUM=", "GOFLAGS=")
+	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+t.TempDir(), "CI=true", "CCM_SOAK=", "CCM_CILIUM=", "CCM_CALICO=", "GOFLAGS=")
 	cmd.Env = append(cmd.Env, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // an interrupted script signals its whole group
 	text, err := cmd.CombinedOutput()
@@ -101,13 +101,18 @@ func TestScriptReportsOnItsParts(t *testing.T) {
 			want: []string{`(?m)^lab-cilium +FAILED .*: needs CCM_CILIUM$`},
 		},
 		{
+			name: "a named part lacks Calico", argument: "lab-calico",
+			want: []string{`(?m)^lab-calico +FAILED .*: needs CCM_CALICO$`},
+		},
+		{
 			name: "a named part skips every test", argument: "lab-scale", skipping: "Test_of_scale",
 			want: []string{`lab-scale: every test was skipped`, `(?m)^lab-scale +FAILED `},
 		},
 		{
 			name: "the release check names what it has not run", argument: "release lab", passed: 20,
 			want: []string{
-				`(?m)^lab-cilium +LEFT OUT .*: needs CCM_CILIUM$`, `(?m)^lab-stock +SOAK +TestStockSystem$`,
+				`(?m)^lab-cilium +LEFT OUT .*: needs CCM_CILIUM$`, `(?m)^lab-calico +LEFT OUT .*: needs CCM_CALICO$`,
+				`(?m)^lab-stock +SOAK +TestStockSystem$`,
 				`(?m)^ +LEFT OUT +TestJoin: no kubeadm$`, `(?m)^ +SOAK +TestSlow: `,
 			},
 			wantNot: []string{`To continue`},
@@ -173,7 +178,7 @@ func TestWeeklySoakListsExactlyTheLabsThatItCanRun(t *testing.T) {
 	for _, match := range regexp.MustCompile(`parts: (lab-.*) }`).FindAllStringSubmatch(readWorkflow(t, "soak"), -1) {
 		listed = append(listed, strings.Fields(match[1])...)
 	}
-	want := slices.DeleteFunc(labs, func(part string) bool { return part == "lab-cilium" }) // no runner has CCM_CILIUM
+	want := slices.DeleteFunc(labs, func(part string) bool { return part == "lab-cilium" || part == "lab-calico" }) // no runner has these CNIs
 	slices.Sort(want)
 	slices.Sort(listed)
 	if !slices.Equal(listed, want) {
