@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -14,6 +15,9 @@ import (
 )
 
 const fromCalico = "From Calico"
+
+// conflictMemory is how long a Service reports AddressConflict after the other host's last response.
+const conflictMemory = 2 * time.Minute
 
 // calicoBalancer makes Calico allocate the IPs of Services without a class.
 const calicoBalancer = `apiVersion: crd.projectcalico.org/v1
@@ -53,6 +57,7 @@ func (c calicoCluster) moveFromItsLoadBalancer(t *testing.T) {
 	for _, commands := range manual.Blocks(t, "migrate.md", fromCalico) {
 		term.Enter(t, t.TempDir(), inLab.Replace(commands))
 	}
+	time.Sleep(conflictMemory)
 	c.waitPluginPasses(t, "status", "--exit-code")
 
 	// Calico must neither allocate the IP of a new Service, nor take any other back.
