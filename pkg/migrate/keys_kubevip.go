@@ -35,7 +35,7 @@ var kubevipTables = []table{
 		{"config_file, --config-file", lost, unreadConfigFile, "/etc/kube-vip/config.yaml", ""},
 		{"mpbgp_nexthop, mpbgp_ipv4, mpbgp_ipv6", lost, "write bgp.peers[].families: [IPv4, IPv6]; the next hop is the node's address on the interface of the session", "fixed", ""},
 		{"lb_class_name", kept, "services.loadBalancerClass; with `lb_class_only`", "", ""},
-		{"lb_class_only", kept, "services.handleUnclassed; without pools, this kube-vip [stays](../migrate.md#the-import) and is not imported", "", ""},
+		{"lb_class_only", kept, "services.handleUnclassed; without pools, this kube-vip [stays](../migrate.md#from-kube-vip) and is not imported", "", ""},
 		{"svc_enable", kept, "advertisements[]; on by default only in the chart, as is `vip_arp`", "", ""},
 		{"cp_enable, address, vip_address", kept, "nodes.excludeAddresses; if a pool has the address. If [a Service has it too](../migrate.md#a-service-on-the-control-planes-ip), also `pools[].exclude`", "", ""},
 		{"svc_namespace", lost, "all namespaces are served: pools[].namespaces limits who gets addresses", "web", ""},
