@@ -71,9 +71,6 @@ func TestDrainNamesTheRoutesThatStay(t *testing.T) {
 		says(t, flagsFor(t, p), "drain n2 --wait=false", "node n2: keeps announcing 192.0.2.101 (shop/s1) error: <nil>")
 
 		p = routedSolo(t, layer2, drainN2)
-		if layer2 {
-			p.Answering = p.Answering[1:2]
-		}
 		says(t, flagsFor(t, p), "drain n2 --timeout=1s", "not drained yet: still advertises to tor", "!omit")
 		p.BGP[0].Advertised = p.BGP[0].Advertised[1:2]
 		says(t, flagsFor(t, p), "drain n2 --timeout=5s", "drained, except for 192.0.2.101 (shop/s1): ", "do not reboot it yet", "error: <nil>")

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -166,7 +165,6 @@ func TestStatusSaysWhatIsAmiss(t *testing.T) {
 		{"drain n2", "node n2: drained, except for 192.0.2.101 (shop/s1)", func(_ *api, p *debugapi.Plan) {
 			p.World.Services[1].Local, p.World.Members[1].Draining = true, true
 			samples.Redecide(t, p)
-			p.Answering = slices.DeleteFunc(p.Answering, func(a plan.Announcement) bool { return a.Action == plan.Yield })
 		}},
 		{"drain n2", "node n2: drained, it announces nothing", func(_ *api, p *debugapi.Plan) {
 			p.World.Members[1].Draining, p.Answering = true, nil

@@ -5,6 +5,7 @@ package samples
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -22,9 +23,11 @@ pools:
 - {name: lan, addresses: [192.0.2.100-192.0.2.103]}
 `
 
-// Announcements returns the announcements that a newly started announcer derives from verdicts.
+// Announcements returns what a newly started announcer announces, given verdicts. Its speaker ignores
+// an order to yield, because it has never responded for that IP.
 func Announcements(verdicts []plan.Verdict, s plan.Snapshot) []plan.Announcement {
-	return new(takeover.State).Step(time.Unix(0, 0), takeover.Input{Snapshot: s, Verdicts: verdicts}).Announcements
+	orders := new(takeover.State).Step(time.Unix(0, 0), takeover.Input{Snapshot: s, Verdicts: verdicts}).Announcements
+	return slices.DeleteFunc(orders, func(a plan.Announcement) bool { return a.Action == plan.Yield })
 }
 
 // Plan returns the debug page of n2's announcer, in a cluster of three nodes and four Services. n1

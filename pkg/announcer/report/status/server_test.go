@@ -135,7 +135,7 @@ func TestDebugPlanCanBeReplayed(t *testing.T) {
 	if diff := cmp.Diff(s, again, values); diff != "" {
 		t.Errorf("snapshot on the page:\n%s", diff)
 	}
-	if len(got.Answering) != 2 || got.Answering[0].Peers != nil || got.LeftOut["lo"] != "Loopback" || got.Error != "" {
+	if len(got.Answering) != 1 || got.Answering[0].Peers != nil || got.LeftOut["lo"] != "Loopback" || got.Error != "" {
 		t.Errorf("answering %v, left out %v, error %q", got.Answering, got.LeftOut, got.Error)
 	}
 }
