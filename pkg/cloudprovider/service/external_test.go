@@ -149,6 +149,7 @@ func TestAllocationSkipsAnIPThatIsListedDuringAResync(t *testing.T) {
 		api := newAPIServer()
 		l := lead(t, api, pool(3))
 		time.Sleep(time.Second)
+		synctest.Wait() // unlike the sleep, this orders the controller's reads before the write below
 		proceed := make(chan struct{})
 		l.certificateIPs = func() []netip.Addr { <-proceed; return nil } // a resync calls it after its list
 		l.enqueueResync()
