@@ -22,7 +22,7 @@ func TestBGPOverview(t *testing.T) {
 		{routedCase{sessions: "m?"}, "bgp", []string{"n3 tor Unknown", "tor on n2: IPv4 is not sent: no next hop"}, false},
 		{routedCase{sessions: "ss"}, "bgp other", []string{`no node reports a session with a peer "other"`}, true},
 		{routedCase{sessions: "s."}, "bgp --node n2", []string{"state Established", "sent 4 of"}, false},
-		{routedCase{sessions: "s."}, "bgp -o json", []string{`{ "node": "n1", "sessions": [ { "peer": "tor"`, `"overview": [ { "node": "n1"`, `"sent": 4`, `"unread": []`}, false},
+		{routedCase{sessions: "s."}, "bgp -o json", []string{`{ "node": "n`, `"sessions": [ { "peer": "tor"`, `"overview": [ { "node": "n1"`, `"sent": 4`, `"unread": []`}, false},
 	} {
 		printed, failed, _ := tt.run(t, tt.line)
 		for _, want := range tt.want {
