@@ -161,6 +161,21 @@ func (c *cluster) leave(name string) {
 	}
 }
 
+// republish makes a member's publisher gossip its current metadata, and waits until the member's
+// own memberlist has it.
+func (c *cluster) republish(name string) {
+	c.t.Helper()
+	r := c.live[name]
+	want := r.Stats().Updates + 2 // the next update may have read the metadata already
+	signal(r.changed)
+	c.eventually(func() string {
+		if got := r.Stats().Updates; got < want {
+			return fmt.Sprintf("%s has made %d updates, want %d", name, got, want)
+		}
+		return ""
+	})
+}
+
 // names returns the live members, sorted.
 func (c *cluster) names() []string {
 	var out []string

@@ -393,7 +393,7 @@ func TestLostLinksAreRequested(t *testing.T) {
 	a.detector.Step(time.Now(), detector.Published{State: State{Links: exampleLinks()}})
 	a.detector.Step(time.Now(), detector.Flush{}) // its messages are lost
 	a.mu.Unlock()
-	a.gossipMetadata()
+	c.republish("a")
 	c.eventually(func() string {
 		if m := b.View().Members[0]; len(m.Links) != 2 {
 			return fmt.Sprintf("b sees %+v", m)

@@ -58,7 +58,7 @@ func (m *Members) runPublisher(ctx context.Context) {
 }
 
 // gossipMetadata queues this announcer's metadata for gossip, without waiting until memberlist has
-// sent it.
+// sent it. Only the publisher may call it: memberlist's UpdateNode is not safe for concurrent use.
 func (m *Members) gossipMetadata() {
 	_ = m.list.UpdateNode(time.Millisecond)
 	m.counts.updates.Add(1)

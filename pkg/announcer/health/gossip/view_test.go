@@ -45,7 +45,7 @@ func TestStandingTravels(t *testing.T) {
 		}
 		return ""
 	})
-	c.live["a"].gossipMetadata()
+	c.republish("a")
 	if _, err := c.live["b"].list.Join([]string{netip.AddrPortFrom(c.contacts["a"], uint16(c.port)).String()}); err != nil {
 		t.Fatal(err) // a new member may get the state from b, so b's memberlist needs it too
 	}
