@@ -72,6 +72,7 @@ func TestDrainNamesTheRoutesThatStay(t *testing.T) {
 
 		p = routedSolo(t, layer2, drainN2)
 		says(t, flagsFor(t, p), "drain n2 --timeout=1s", "not drained yet: still advertises to tor", "!omit")
+		p = routedSolo(t, layer2, drainN2) // the previous announcer may still be answering the last poll
 		p.BGP[0].Advertised = p.BGP[0].Advertised[1:2]
 		says(t, flagsFor(t, p), "drain n2 --timeout=5s", "drained, except for 192.0.2.101 (shop/s1): ", "do not reboot it yet", "error: <nil>")
 		says(t, flagsFor(t, p), "drain n2 --require-empty --timeout=1s", "error: node n2 is not drained yet", "DaemonSet", "omit --require-empty")
