@@ -2,6 +2,7 @@ package manifests
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -67,5 +68,12 @@ func TestMetal3SecretIsReplacedOnlyByAWorkingOne(t *testing.T) {
 	}
 
 	makeNamespace(t, "hosts")
-	term.Enter(t, root, blocks[1]+"kubectl -n hosts auth can-i --list --as system:serviceaccount:kube-system:ccm-baremetal | grep baremetalhosts")
+	term.Enter(t, root, blocks[1])
+	expect.Eventually(t, "the API server applies the new role", func(ctx context.Context) error {
+		out, err := cluster.Kubectl(ctx, "-n", "hosts", "auth", "can-i", "--list", "--as", "system:serviceaccount:kube-system:ccm-baremetal")
+		if err == nil && !strings.Contains(out, "baremetalhosts") {
+			return fmt.Errorf("the controller may:\n%s", out)
+		}
+		return err
+	})
 }
