@@ -1,7 +1,7 @@
 # Builds both images with a container engine, as an alternative to `make images`. The build stage
 # needs .git, so that --version can report the commit.
 #
-#   docker build --target announcer --build-arg VERSION=v0.20.0 --tag announcer:v0.20.0 .
+#   docker build --target announcer --build-arg VERSION=v0.21.0 --tag announcer:v0.21.0 .
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

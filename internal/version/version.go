@@ -26,7 +26,7 @@ func String() string {
 
 // Tag returns the container image tag that matches the running program. For a build without a
 // release, it returns the tag in manifests/base.
-func Tag() string { return cmp.Or(release, "v0.20.0") }
+func Tag() string { return cmp.Or(release, "v0.21.0") }
 
 // describe formats a version such as "v0.1.0 (commit 0123abcd, dirty)". If release or commit is
 // empty, it falls back to info. The go command records the commit there when building in a git

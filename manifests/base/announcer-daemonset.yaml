@@ -24,7 +24,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: announcer
-        image: announcer:v0.20.0
+        image: announcer:v0.21.0
         imagePullPolicy: IfNotPresent
         args:
         - --record=/var/lib/ccm-baremetal/record

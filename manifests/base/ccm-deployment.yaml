@@ -55,7 +55,7 @@ spec:
       # container's log.
       initContainers:
       - name: port
-        image: ccm-baremetal:v0.20.0
+        image: ccm-baremetal:v0.21.0
         imagePullPolicy: IfNotPresent
         args: [--version]
         ports: [{name: https, containerPort: 7959}]
@@ -69,7 +69,7 @@ spec:
             memory: 64Mi
       containers:
       - name: ccm-baremetal
-        image: ccm-baremetal:v0.20.0
+        image: ccm-baremetal:v0.21.0
         imagePullPolicy: IfNotPresent
         args:
         - --leader-elect

@@ -1,4 +1,4 @@
-# announcer control-plane manifest --address 192.0.2.5 --image REGISTRY/announcer:v0.20.0 |
+# announcer control-plane manifest --address 192.0.2.5 --image REGISTRY/announcer:v0.21.0 |
 #   tee /etc/kubernetes/manifests/control-plane-address.yaml
 # kubeadm join --config join-control-plane.yaml
 apiVersion: kubeadm.k8s.io/v1beta4

@@ -3,7 +3,7 @@
 // the same source and Go version. It is a separate module, to keep its dependencies out of the
 // product.
 //
-//	go run . -version v0.20.0 -out ../../dist/images
+//	go run . -version v0.21.0 -out ../../dist/images
 package main
 
 import (

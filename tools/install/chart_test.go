@@ -141,7 +141,7 @@ var effects = map[string]struct{ values, text string }{
 	"image.digests":                 {"image: {tag: v9, digests: {'announcer:v9': " + digest + "}}", "image: announcer:v9@" + digest},
 	"image.pullPolicy":              {"image: {pullPolicy: Always}", "imagePullPolicy: Always"},
 	"image.pullSecrets":             {"image: {pullSecrets: [pull]}", "- name: pull"},
-	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.20.0"},
+	"image.registry":                {"image: {registry: registry.test/a}", "image: registry.test/a/announcer:v0.21.0"},
 	"image.tag":                     {"image: {tag: v9}", "image: ccm-baremetal:v9"},
 	"namespaceOverride":             {"namespaceOverride: lb", "- --namespace=lb"},
 	"networkPolicy":                 {"networkPolicy: false", "not kind: NetworkPolicy"},

@@ -63,7 +63,7 @@ func parentChart(t *testing.T, condition string) string {
 	if err := os.Mkdir(filepath.Join(dir, "charts"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := (release{version: "v0.20.0"}).packChart(filepath.Join(manifests, "chart"), filepath.Join(dir, "charts")); err != nil {
+	if err := (release{version: "v0.21.0"}).packChart(filepath.Join(manifests, "chart"), filepath.Join(dir, "charts")); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -75,7 +75,7 @@ func TestChartAsADependency(t *testing.T) {
 	}
 	parent := parentChart(t, "ccm-baremetal.enabled")
 	got := objects(t, must[[]byte](t)(chart(parent, "lb", values(true))))
-	if d := diff.Diff(charted(t, "lb", everything+"image: {tag: v0.20.0}"), got); d != "" {
+	if d := diff.Diff(charted(t, "lb", everything+"image: {tag: v0.21.0}"), got); d != "" {
 		t.Errorf("enabled, it differs from the chart alone:\n%s", d)
 	}
 	if got := must[[]byte](t)(chart(parent, "lb", values(false))); len(got) > 0 {

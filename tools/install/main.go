@@ -2,7 +2,7 @@
 // chart without Helm. During make update, its tests generate the kustomize files from the chart. It
 // is a separate module, to keep kustomize and Helm out of the product's dependencies.
 //
-//	go run . -version v0.20.0 -out ../../dist    # write the files of a release
+//	go run . -version v0.21.0 -out ../../dist    # write the files of a release
 //	go run . -chart -values my-values.yaml      # render the chart
 package main
 

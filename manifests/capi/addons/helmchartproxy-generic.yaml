@@ -10,7 +10,7 @@ spec:
   clusterSelector: {matchLabels: {ccm: "${CLUSTER_NAME}"}}
   repoURL: ${CHART_REPOSITORY}
   chartName: ccm-baremetal
-  version: 0.20.0
+  version: 0.21.0
   releaseName: ccm-baremetal
   namespace: kube-system
   reconcileStrategy: Continuous

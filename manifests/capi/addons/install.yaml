@@ -379,7 +379,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.20.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.21.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:
@@ -420,7 +420,7 @@ data:
           initContainers:
           - args:
             - --version
-            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.20.0
+            image: ${IMAGE_REGISTRY}/ccm-baremetal:v0.21.0
             imagePullPolicy: IfNotPresent
             name: port
             ports:
@@ -698,7 +698,7 @@ data:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
-            image: ${IMAGE_REGISTRY}/announcer:v0.20.0
+            image: ${IMAGE_REGISTRY}/announcer:v0.21.0
             imagePullPolicy: IfNotPresent
             livenessProbe:
               httpGet:

@@ -12,7 +12,7 @@ spec:
   infrastructure:
     templateRef: {apiVersion: "${INFRASTRUCTURE_GROUP:=infrastructure.cluster.x-k8s.io}/${INFRASTRUCTURE_VERSION}", kind: "${CLUSTER_KIND}Template", name: ccm-baremetal-generic}
   controlPlane:
-    templateRef: {apiVersion: controlplane.cluster.x-k8s.io/v1beta2, kind: KubeadmControlPlaneTemplate, name: ccm-baremetal-generic-v0.20.0}
+    templateRef: {apiVersion: controlplane.cluster.x-k8s.io/v1beta2, kind: KubeadmControlPlaneTemplate, name: ccm-baremetal-generic-v0.21.0}
     machineInfrastructure:
       templateRef: {apiVersion: "${INFRASTRUCTURE_GROUP:=infrastructure.cluster.x-k8s.io}/${INFRASTRUCTURE_VERSION}", kind: "${MACHINE_TEMPLATE_KIND}", name: ccm-baremetal-generic-control-plane}
   workers:
@@ -79,7 +79,7 @@ spec:
                 priority: 2000001000 # the kubelet cannot look the class up
                 containers:
                 - name: announcer
-                  image: "${IMAGE_REGISTRY}/announcer:v0.20.0"
+                  image: "${IMAGE_REGISTRY}/announcer:v0.21.0"
                   imagePullPolicy: IfNotPresent
                   args:
                   - "control-plane"
@@ -133,7 +133,7 @@ spec:
                 priority: 2000001000 # the kubelet cannot look the class up
                 containers:
                 - name: announcer
-                  image: "${IMAGE_REGISTRY}/announcer:v0.20.0"
+                  image: "${IMAGE_REGISTRY}/announcer:v0.21.0"
                   imagePullPolicy: IfNotPresent
                   args:
                   - "control-plane"
@@ -164,7 +164,7 @@ spec:
 apiVersion: controlplane.cluster.x-k8s.io/v1beta2
 kind: KubeadmControlPlaneTemplate
 metadata:
-  name: ccm-baremetal-generic-v0.20.0
+  name: ccm-baremetal-generic-v0.21.0
   namespace: ${NAMESPACE}
 spec:
   template:

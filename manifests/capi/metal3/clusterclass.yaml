@@ -10,7 +10,7 @@ spec:
   infrastructure:
     templateRef: {apiVersion: "infrastructure.cluster.x-k8s.io/v1beta2", kind: "Metal3ClusterTemplate", name: ccm-baremetal-metal3}
   controlPlane:
-    templateRef: {apiVersion: controlplane.cluster.x-k8s.io/v1beta2, kind: KubeadmControlPlaneTemplate, name: ccm-baremetal-metal3-v0.20.0}
+    templateRef: {apiVersion: controlplane.cluster.x-k8s.io/v1beta2, kind: KubeadmControlPlaneTemplate, name: ccm-baremetal-metal3-v0.21.0}
     machineInfrastructure:
       templateRef: {apiVersion: "infrastructure.cluster.x-k8s.io/v1beta2", kind: "Metal3MachineTemplate", name: ccm-baremetal-metal3-control-plane}
   workers:
@@ -89,7 +89,7 @@ spec:
                 priority: 2000001000 # the kubelet cannot look the class up
                 containers:
                 - name: announcer
-                  image: "${IMAGE_REGISTRY}/announcer:v0.20.0"
+                  image: "${IMAGE_REGISTRY}/announcer:v0.21.0"
                   imagePullPolicy: IfNotPresent
                   args:
                   - "control-plane"
@@ -143,7 +143,7 @@ spec:
                 priority: 2000001000 # the kubelet cannot look the class up
                 containers:
                 - name: announcer
-                  image: "${IMAGE_REGISTRY}/announcer:v0.20.0"
+                  image: "${IMAGE_REGISTRY}/announcer:v0.21.0"
                   imagePullPolicy: IfNotPresent
                   args:
                   - "control-plane"
@@ -198,7 +198,7 @@ spec:
 apiVersion: controlplane.cluster.x-k8s.io/v1beta2
 kind: KubeadmControlPlaneTemplate
 metadata:
-  name: ccm-baremetal-metal3-v0.20.0
+  name: ccm-baremetal-metal3-v0.21.0
   namespace: ${NAMESPACE}
 spec:
   template:

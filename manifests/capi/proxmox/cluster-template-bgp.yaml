@@ -60,7 +60,7 @@ spec:
           priority: 2000001000 # the kubelet cannot look the class up
           containers:
           - name: announcer
-            image: "${IMAGE_REGISTRY}/announcer:v0.20.0"
+            image: "${IMAGE_REGISTRY}/announcer:v0.21.0"
             imagePullPolicy: IfNotPresent
             args:
             - "control-plane"

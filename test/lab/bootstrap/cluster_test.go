@@ -84,7 +84,7 @@ func newCluster(t *testing.T) *cluster {
 	expect.Must(t, err)
 	expect.Must(t, product.Build(t.Context(), root, c.programs, t.Output()))
 	expect.Must(t, product.BuildPlugin(t.Context(), filepath.Join(c.programs, "kubectl-baremetal")))
-	expect.Must(t, lab.PackImages(t.Context(), c.Dir(), c.programs, "v0.20.0", product.Announcer))
+	expect.Must(t, lab.PackImages(t.Context(), c.Dir(), c.programs, "v0.21.0", product.Announcer))
 	expect.Must(t, c.LoadImages(t.Context(), lab.Archive(c.Dir(), product.Announcer)))
 	// The machines share one disk. The first pod to stop would flush all of their images, and so
 	// stall every member of etcd.

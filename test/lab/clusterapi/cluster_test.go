@@ -27,7 +27,7 @@ import (
 const (
 	namespace, clusterName = "clusters", "prod"
 	template               = "proxmox/cluster-template.yaml"
-	version                = "v0.20.0" // the image tag in the templates
+	version                = "v0.21.0" // the image tag in the templates
 
 	endpoint       = "198.51.100.100"
 	serviceAddress = "198.51.100.110"
