@@ -10,8 +10,8 @@ import (
 
 // The previous release is the only release that must work beside this one.
 const (
-	PreviousVersion = "v0.19.0"
-	PreviousRelease = "730f314c3f66780266948da4139fb1c721b180f1" // its commit
+	PreviousVersion = "v0.20.0"
+	PreviousRelease = "aa08b8d121d346383e6a3336bcd3c5bfa2af2dbe" // its commit
 )
 
 // Extract returns a temporary directory with the source of a commit. It skips the test if the

@@ -27,10 +27,7 @@ var clusters = flag.Int("clusters", 2000, "number of random clusters to compare 
 var changedRules = []struct {
 	name     string
 	explains func(difference) bool
-}{
-	{"a Service is of each private pool that precedes all public pools, and an open pool can be private", difference.turnsPrivate},
-	{"a pool skips the external IPs of a ClusterIP Service", difference.skipsListedIP},
-}
+}{}
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
 func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
