@@ -2,6 +2,8 @@ module github.com/ccm-baremetal/ccm-baremetal
 
 go 1.26.0
 
+toolchain go1.26.12
+
 require (
 	github.com/cilium/ebpf v0.22.0
 	github.com/go-logr/logr v1.4.4

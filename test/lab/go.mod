@@ -2,6 +2,8 @@ module github.com/ccm-baremetal/ccm-baremetal/test/lab
 
 go 1.26.0
 
+toolchain go1.26.12
+
 require (
 	github.com/ccm-baremetal/ccm-baremetal v0.0.0-00010101000000-000000000000
 	github.com/gorilla/websocket v1.5.4-0.20250319132907-e064f32e3674

@@ -29,18 +29,32 @@ func TestModulesShareTheVersionsOfTheProduct(t *testing.T) {
 	}
 }
 
+// With two toolchains, make demo would compile client-go twice.
+func TestLabHasTheToolchainOfTheProduct(t *testing.T) {
+	toolchain := regexp.MustCompile(`(?m)^toolchain .*`)
+	product, lab := toolchain.FindString(goMod(t, ".")), toolchain.FindString(goMod(t, "test/lab"))
+	if product == "" || lab != product {
+		t.Errorf("go.mod has %q, and test/lab/go.mod %q: name the same patched toolchain in both", product, lab)
+	}
+}
+
+func goMod(t *testing.T, dir string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", dir, "go.mod"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
 // requirement matches a line of a require block.
 var requirement = regexp.MustCompile(`(?m)^\t(\S+) (v\S+)( // indirect)?$`)
 
 // requirements returns the version of each module that the go.mod in dir names.
 func requirements(t *testing.T, dir string) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", dir, "go.mod"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	versions := map[string]string{}
-	for _, match := range requirement.FindAllStringSubmatch(string(text), -1) {
+	for _, match := range requirement.FindAllStringSubmatch(goMod(t, dir), -1) {
 		versions[match[1]] = match[2]
 	}
 	if len(versions) == 0 {
