@@ -22,21 +22,16 @@ $(error No such target: $(STRAY_WORDS). See make help, and quote a value with sp
 endif
 
 .PHONY: help
-help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-18s %s\n", $$1, $$2}' Makefile
+help:
+	@awk -F ':.*## ' 'sub(/^##@ /, "") {print gap $$0; gap = "\n"} /^[a-z-]+:.*## / {printf "  make %-18s %s\n", $$1, $$2}' Makefile
+
+##@ Try and install
 
 .PHONY: demo
 demo: ## Show the product in pods, on real nodes in namespaces (root, about a minute after the first build)
 	@scripts/need demo
 	@echo "==> building the demo (the first time, this compiles client-go for some minutes)"
 	@cd test/lab && CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" go run ./cmd/demo
-
-# The controller and the announcer run only on Linux.
-PROGRAMS = $(if $(filter linux,$(shell go env GOOS)),./cmd/...,./cmd/kubectl-baremetal)
-
-.PHONY: build
-build: ## Build the binaries into bin/; on macOS, only the plugin
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
 DIST ?= dist
 ARCHITECTURES ?= amd64,arm64
@@ -55,6 +50,15 @@ deploy: ## Install or upgrade in kubectl's current cluster: POOL=192.0.2.100-192
 .PHONY: undeploy
 undeploy: ## Remove the installation from kubectl's current cluster
 	@scripts/undeploy
+
+##@ Build
+
+# The controller and the announcer run only on Linux.
+PROGRAMS = $(if $(filter linux,$(shell go env GOOS)),./cmd/...,./cmd/kubectl-baremetal)
+
+.PHONY: build
+build: ## Build the binaries into bin/; on macOS, only the plugin
+	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
 .PHONY: prepare
 prepare: ## Build what an installation needs (two images, the chart, the plugin), and push the images to REGISTRY
@@ -83,6 +87,12 @@ plugins: ## Build kubectl-baremetal of VERSION for workstations into dist/plugin
 release-manifests: ## Write the manifests of VERSION into dist/: install.yaml and its variants
 	cd tools/install && CGO_ENABLED=0 go run . -version $(VERSION) -out "$(dist)"
 
+.PHONY: clean
+clean: ## Remove bin/ and dist/ (the lab's cached Kubernetes stays)
+	rm -rf bin dist
+
+##@ Develop
+
 .PHONY: test
 test: ## Run the unit tests, the simulator's single faults and one real cluster (root, a few minutes once compiled)
 	@scripts/need test
@@ -92,11 +102,6 @@ test: ## Run the unit tests, the simulator's single faults and one real cluster 
 check: ## Run the rest of CI, in stages (root, under an hour once compiled)
 	@scripts/need check
 	@scripts/test check
-
-.PHONY: release-check
-release-check: ## Run once each test that CI leaves out, or only PARTS="lab-routes kernel" (root, some hours)
-	@scripts/need soak
-	@scripts/test release $(PARTS)
 
 .PHONY: unit
 unit: ## Run only the tests that need neither root nor other programs
@@ -118,6 +123,13 @@ screenshot: ## Rewrite the README's picture of the status page, and its golden t
 .PHONY: bench
 bench: ## Run the benchmarks, each with its baseline
 	go test -run '^$$' -bench . -benchmem ./pkg/... ./internal/...
+
+##@ Long tests
+
+.PHONY: release-check
+release-check: ## Run once each test that CI leaves out, or only PARTS="lab-routes kernel" (root, some hours)
+	@scripts/need soak
+	@scripts/test release $(PARTS)
 
 .PHONY: conformance
 conformance: ## Run Kubernetes' own tests for load balancers in a lab (root; ARGS=-h lists the options)
@@ -181,7 +193,3 @@ soak-busy: ## Check that CPU load and packet loss move no IP in a real cluster (
 soak-bfd: ## Check that CPU load takes no BFD session down (root, an hour)
 	@scripts/need soak
 	@CCM_LOAD=20 $(SOAK) go test -v -count=1 -timeout 90m -run InAnHour ./pkg/announcer/speaker/bgp
-
-.PHONY: clean
-clean: ## Remove bin/ and dist/ (the lab's cached Kubernetes stays)
-	rm -rf bin dist
