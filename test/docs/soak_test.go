@@ -95,8 +95,8 @@ func goTestsOf(t *testing.T, target string) []goTest {
 	}
 	const stub = "#!/bin/sh\n"
 	files := map[string]string{
-		"path/go": recordingGo, "scripts/need": stub, "scripts/version": stub, "bin/conformance/conformance": stub,
-		"test/lab/go.mod": "", "tools/images/go.mod": "",
+		"path/go": recordingGo, "scripts/need": stub, "scripts/version": stub, "scripts/checksums": stub, "bin/conformance/conformance": stub,
+		"test/lab/go.mod": "", "tools/images/go.mod": "", "tools/install/go.mod": "",
 	}
 	for _, name := range []string{"Makefile", "scripts/test", "scripts/parts"} {
 		text, err := os.ReadFile(filepath.Join(source, name))

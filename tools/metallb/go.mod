@@ -1,5 +1,5 @@
-// MetalLB, which make soak measures beside the product and migrates from. The published
-// comparison was measured with these versions, so they are not updated with the product's.
+// MetalLB, which the lab measures beside the product and migrates from. The published comparison
+// was measured with these versions, so they are not updated with the product's.
 module github.com/ccm-baremetal/ccm-baremetal/tools/metallb
 
 go 1.26.0

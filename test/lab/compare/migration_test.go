@@ -47,7 +47,7 @@ type migration struct {
 
 // The commands come from the manual, and both products run in pods.
 func TestMigrationFromMetalLB(t *testing.T) {
-	suite.SoakOnly(t, "builds MetalLB and takes eight minutes")
+	suite.Slow(t, "builds MetalLB and takes eight minutes")
 	m := newMigration(t)
 	step(t, "Rehearsal", m.unnoticed(m.rehearse))
 	step(t, "Move", m.unnoticed(m.move))

@@ -30,7 +30,7 @@ const registryAccount = "alice:$2b$04$7qg5ChW1hZZ2A8SbDuBtFeBgocAs/bEeRn3LhjXNR.
 // from there and from the published files, and its node pulls the images. With ARCHITECTURES
 // and PLUGINS in the environment, it builds only those.
 func TestInstallFromARelease(t *testing.T) {
-	suite.SoakOnly(t, "builds a release for every platform")
+	suite.Slow(t, "builds a release for every platform")
 	c := newCluster(t, lab.Options{Nodes: 1})
 	c.runApplication(t)
 	for i := range 6 { // enough for a mass change
