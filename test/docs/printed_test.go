@@ -8,7 +8,6 @@ var printedLinks = []string{
 	"docs/allocation.md#pools-that-follow-the-subnet",
 	"docs/allocation.md#pools-that-others-announce",
 	"docs/bgp.md",
-	"docs/bgp.md#a-cni-that-peers-with-the-router",
 	"docs/bgp.md#a-peer-on-a-second-interface",
 	"docs/bgp.md#bfd",
 	"docs/bgp.md#if-requests-fail",
@@ -30,6 +29,7 @@ var printedLinks = []string{
 	"docs/install.md#a-full-release",
 	"docs/install.md#architectures",
 	"docs/install.md#images",
+	"docs/install.md#move-from-kustomize-to-helm",
 	"docs/install.md#remove",
 	"docs/install.md#roll-back",
 	"docs/install.md#upgrade",
@@ -44,6 +44,7 @@ var printedLinks = []string{
 	"docs/membership.md#settling",
 	"docs/migrate.md",
 	"docs/migrate.md#a-service-on-the-control-planes-ip",
+	"docs/migrate.md#from-calico",
 	"docs/migrate.md#from-kube-vip",
 	"docs/migrate.md#the-dry-run",
 	"docs/migrate.md#with-frr-k8s",
@@ -54,6 +55,7 @@ var printedLinks = []string{
 	"docs/operations.md#add-or-retire-a-node",
 	"docs/operations.md#shut-down-the-whole-cluster",
 	"docs/platforms.md#cilium",
+	"docs/platforms.md#docker",
 	"docs/platforms.md#k3s",
 	"docs/recipes.md",
 	"docs/reference/allocation.md#pools-that-follow-the-subnet",
@@ -73,6 +75,7 @@ var printedLinks = []string{
 	"docs/troubleshooting.md#another-service-has-the-requested-ip",
 	"docs/troubleshooting.md#what-no-node-can-see",
 	"docs/vlans.md#replies-to-clients-behind-the-router",
+	"docs/vlans.md#with-cilium",
 }
 
 func TestLinksThatReleasesPrintStillWork(t *testing.T) {

@@ -42,7 +42,7 @@ func (c calicoCluster) applyPolicy(t *testing.T, policy string) {
 }
 
 // The probes fail, but the client is served. So the verdict must be no worse than the previous
-// release's, which took any failed probe on Calico for the effect of a policy.
+// release's.
 func (c calicoCluster) healthyBehindAPolicy(t *testing.T) {
 	client := c.host(t, lab.Client)
 	_, ips := c.serve(t, "local", withPolicy(corev1.ServiceExternalTrafficPolicyLocal))
