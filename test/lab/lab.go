@@ -97,6 +97,8 @@ type Lab struct {
 	processes map[string]*Process
 	closers   []io.Closer // owners of sockets in the namespaces
 	audited   lengths     // of the audit log
+
+	withoutPodRoutes sync.Map // its keys are the nodes given to DelayPodNetwork
 }
 
 // Up creates a lab, and returns when its control plane and kube-proxies work and its Nodes are

@@ -128,8 +128,12 @@ func (l *Lab) hostCommands(h Host) []string {
 			fmt.Sprintf("address add %s/%d dev %s", k.IPv4, LANv4.Bits(), k.device),
 			fmt.Sprintf("address add %s/%d dev %s nodad", k.IPv6, LANv6.Bits(), k.device))
 	}
+	return append(commands, l.routeCommands(h)...)
+}
+
+func (l *Lab) routeCommands(h Host) (commands []string) {
 	for _, r := range l.StaticRoutes(h) {
-		commands = append(commands, fmt.Sprintf("route add %s via %s", r.Destination, r.Gateway))
+		commands = append(commands, fmt.Sprintf("route replace %s via %s", r.Destination, r.Gateway))
 	}
 	return commands
 }
@@ -153,6 +157,9 @@ func (l *Lab) StaticRoutes(h Host) []Route {
 		return routes
 	}
 	if l.hasRealCNI() { // its agents connect the pods
+		return routes
+	}
+	if l.isPodNetworkDelayed(h.Name) {
 		return routes
 	}
 	for _, peer := range l.Nodes() {
