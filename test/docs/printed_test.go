@@ -53,6 +53,7 @@ var printedLinks = []string{
 	"docs/nodes.md#metal3",
 	"docs/nodes.md#when-a-node-joins",
 	"docs/operations.md#add-or-retire-a-node",
+	"docs/operations.md#reboot-a-node-that-another-program-announces-from",
 	"docs/operations.md#shut-down-the-whole-cluster",
 	"docs/platforms.md#cilium",
 	"docs/platforms.md#docker",

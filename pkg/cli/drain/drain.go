@@ -62,6 +62,10 @@ Some IPs cannot move. --dry-run shows them:
   - If the node has the last BGP session for an IP that layer 2 does not announce, the
     command refuses and changes nothing. --force drains the node anyway.
 
+The command cannot move an IP of a pool with announcedByOthers, and its last line names
+such IPs. If Calico runs on the node, --require-empty then fails until the Node has the
+label node.kubernetes.io/exclude-from-external-load-balancers=true.
+
 This command does not evict pods. kubectl drain does, but it moves no IPs unless the
 configuration has drainOnCordon: true.
 
@@ -70,9 +74,10 @@ To undo: kubectl baremetal undrain NODE
 You need permission to get and patch Nodes, and to port-forward to the announcers.
 
 Exit code: 0 if the node is drained, or after a successful --dry-run or --wait=false;
-1 if the drain is refused, or not done within --timeout, or if connections are still
-open after --wait-connections. Connections that were cut do not change the exit code.
-After a timeout, the annotation stays.`
+1 if the drain is refused, or not done within --timeout, if connections are still open
+after --wait-connections, or if --require-empty finds that Calico may still advertise.
+Connections that were cut do not change the exit code. After a timeout, the annotation
+stays.`
 
 const drainExamples = `  # which addresses would move where?
   kubectl baremetal drain n1 --dry-run
@@ -210,16 +215,30 @@ func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kube
 	if err != nil {
 		return fmt.Errorf("the node is draining, but its progress is unknown: %w", err)
 	}
-	stage, err := o.watch(moving, node, w, func() (string, drainStage) { return drainState(moving, c, a, node) })
+	var last debugapi.Plan
+	stage, err := o.watch(moving, node, w, func() (state string, stage drainStage) {
+		last, state, stage = drainState(moving, c, a, node)
+		return state, stage
+	})
+	if err != nil {
+		return err
+	}
+	other, err := findOtherProgram(ctx, client, last.Verdicts, node)
+	if err != nil {
+		return err
+	}
+	if o.requireEmpty && other.calicoMayAdvertise() {
+		return fmt.Errorf("do not reboot node %s yet. %s", node, other.warning())
+	}
 	n := drainedNode{name: node}
-	if err == nil && stage != announcerDown && stage != nodeDown {
+	if stage != announcerDown && stage != nodeDown {
 		n.cilium = model.KnownIf(gather.CiliumSettings(ctx, client))
-		err = watchConnections(ctx, a, &n, o.connectionsTimeout, w)
+		if err := watchConnections(ctx, a, &n, o.connectionsTimeout, w); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		fmt.Fprintf(w, "node %s: %s\n", node, rebootAdvice(ctx, a, n, stage))
-	}
-	return err
+	fmt.Fprintf(w, "node %s: %s\n", node, rebootAdvice(ctx, a, n, stage, other))
+	return nil
 }
 
 // warnOfImmovable prints the IPs that keep the drain of node from finishing. The drain still waits
@@ -292,27 +311,28 @@ func (o drainOptions) watch(ctx context.Context, node string, w io.Writer, poll 
 
 // drainState fetches the progress of a drain from the node's announcer, as a message and a stage.
 // If that announcer is unreachable, the node counts as drained once another announcer reports it as
-// down. A node that runs no announcer is drained too.
-func drainState(ctx context.Context, c *cluster.Cluster, a *cluster.Announcers, node string) (state string, stage drainStage) {
+// down. A node that runs no announcer is drained too. p is the report that the result rests on.
+func drainState(ctx context.Context, c *cluster.Cluster, a *cluster.Announcers, node string) (p debugapi.Plan, state string, stage drainStage) {
 	p, err := a.Plan(ctx, node)
 	if err == nil {
-		return progress(p, node)
+		state, stage = progress(p, node)
+		return p, state, stage
 	}
 	starting := errors.As(err, new(query.NotSynced))
 	p, otherErr := a.Plan(ctx, "")
 	i := slices.IndexFunc(p.Outages, func(o debugapi.Outage) bool { return o.Node == node })
 	neverSeen := otherErr == nil && i < 0 && !starting
 	if neverSeen && runsNoAnnouncer(ctx, c, p, node) {
-		return "drained, it runs no announcer", announcerDown
+		return p, "drained, it runs no announcer", announcerDown
 	}
 	if i < 0 || isMember(p, node) {
-		return "cannot be queried: " + err.Error(), inProgress
+		return p, "cannot be queried: " + err.Error(), inProgress
 	}
 	stage = announcerDown
 	if p.Outages[i].Cause == plan.CauseMachineSilent {
 		stage = nodeDown
 	}
-	return "drained, its announcer is gone", stage
+	return p, "drained, its announcer is gone", stage
 }
 
 func isMember(p debugapi.Plan, node string) bool {

@@ -72,4 +72,28 @@ func TestCNIPeersWithTheSameRouter(t *testing.T) {
 		wantInOrder(t, c.run(t, "n2", "birdc -s "+socket+" show protocols tor"), "Established")
 		term.Enter(t, checkout(t), "kubectl baremetal status --exit-code")
 	})
+	step(t, "RebootRecipe", term.followTheRebootRecipeForCalico)
+}
+
+// followTheRebootRecipeForCalico checks the script and the plugin. Nothing imitates Calico's reaction to
+// the label.
+func (term terminal) followTheRebootRecipeForCalico(t *testing.T) {
+	const label = "node.kubernetes.io/exclude-from-external-load-balancers"
+	blocks := manual.Blocks(t, "operations.md", "Reboot a node that another program announces from")
+	before, after := withoutReboot(t, blocks[0]), blocks[1]
+	labels := func() string { return term.kubectl(t, "get", "node", "n1", "-o", "jsonpath={.metadata.labels}") }
+	term.kubectl(t, "annotate", "node", "n1", "projectcalico.org/IPv4Address=198.51.100.11/24")
+	dir := t.TempDir()
+	for _, state := range []string{label + "-", label + "="} {
+		term.kubectl(t, "label", "node", "n1", state)
+		former := labels()
+		wantInOrder(t, term.Enter(t, dir, "! kubectl baremetal drain n1 --require-empty 2>&1"), "do not reboot node n1 yet", "Calico may advertise")
+		for range 2 { // as after an interruption
+			wantInOrder(t, term.Enter(t, dir, before), "do not reboot it yet", "node/n1 drained", "may be rebooted")
+		}
+		term.Enter(t, dir, after)
+		if now := labels(); now != former {
+			t.Errorf("the labels were %s, and are %s", former, now)
+		}
+	}
 }
