@@ -108,7 +108,7 @@ type Pass struct {
 func (p Pass) outcome() plan.Outcome { return plan.Outcome{Snapshot: p.Snapshot, Verdicts: p.Verdicts} }
 
 // Options contains the dependencies of an Announcer. Pods, AfterPass, KeepsAddresses, Forwarded,
-// DatapathStarted, BeforeSpeaking, History and Remember are optional.
+// DatapathStarted, BeforeSpeaking, History, Remember, Boot and RememberBoot are optional.
 type Options struct {
 	Source   Source
 	Speakers []Speaker
@@ -152,6 +152,11 @@ type Options struct {
 	History  settling.History
 	Remember func(settling.History)
 
+	// Boot is the stored record of this node's last boot, which determines whether it delays its BGP
+	// routes. RememberBoot persists each new version, and must not block.
+	Boot         settling.BootRecord
+	RememberBoot func(settling.BootRecord)
+
 	Log *slog.Logger
 }
 
@@ -183,7 +188,10 @@ func New(o Options) *Announcer {
 	if o.Remember == nil {
 		o.Remember = func(settling.History) {}
 	}
-	return &Announcer{o: o, selfState: selfstate.New(time.Now(), o.History), log: passLog{Logger: o.Log}}
+	if o.RememberBoot == nil {
+		o.RememberBoot = func(settling.BootRecord) {}
+	}
+	return &Announcer{o: o, selfState: selfstate.New(time.Now(), o.History, o.Boot), log: passLog{Logger: o.Log}}
 }
 
 // Run runs a reconcile pass on every trigger and deadline until ctx is cancelled. It then hands

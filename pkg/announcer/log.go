@@ -5,8 +5,10 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/selfstate"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -15,6 +17,7 @@ type passLog struct {
 	*slog.Logger
 	failure    string         // the error of the last pass; empty if it succeeded
 	rank       string         // why this node ranks lower than others; empty if it does not
+	booted     bool           // see plan.Standing.Booted
 	forwarding string         // see plan.Standing.ForwardingFault
 	standingIn map[string]int // number of addresses for which this node stands in, by owner
 }
@@ -65,6 +68,18 @@ func (l *passLog) rankChanges(s selfstate.SelfState) {
 	default:
 		l.Info("other nodes are preferred", "because", l.rank)
 	}
+}
+
+// bootWait logs when this node's wait after a boot begins and ends.
+func (l *passLog) bootWait(now time.Time, r settling.BootResult) {
+	switch {
+	case r.Waiting() == l.booted:
+	case r.Waiting():
+		l.Info("this node has booted or is new, waiting for its pod network to start", "for", r.Until.Sub(now))
+	default:
+		l.Info("the wait after the boot is over")
+	}
+	l.booted = r.Waiting()
 }
 
 // forwardingFault logs when this node's failure to forward traffic starts, changes or ends. fault

@@ -64,8 +64,12 @@ func (a *Announcer) reconcile(ctx context.Context, p *Pass) error {
 	if a.self.Passive {
 		return passiveReasons[a.self.Phase]
 	}
+	if boot := a.self.BootWait.Record; boot != nil {
+		a.o.RememberBoot(*boot) // first, because a state file without it proves no boot
+	}
 	a.remember(a.self.Settled.History)
 	a.log.rankChanges(a.self)
+	a.log.bootWait(p.Started, a.self.BootWait)
 
 	// Plan: elect the owner of each address.
 	p.Snapshot = a.self.Snapshot

@@ -101,7 +101,7 @@ var ours = map[string][]string{
 	"pkg/announcer/observe/kube": {
 		"internal/condition", "internal/kubenode", "internal/lbrequest", "internal/rawapi", "internal/sourceranges", "pkg/announcer/health/detector",
 		"pkg/announcer/health/selfstate", "pkg/announcer/observe/links", "pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/config",
-		"pkg/announcer/serviceproxy",
+		"pkg/announcer/health/settling", "pkg/announcer/serviceproxy",
 	},
 	"pkg/announcer/observe/links": {"internal/subnet", "pkg/announcer/plan"},
 

@@ -12,6 +12,7 @@ import (
 	loop "github.com/ccm-baremetal/ccm-baremetal/pkg/announcer"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/election"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/selfstate"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/journal"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/status"
@@ -49,7 +50,7 @@ func TestPassGrowsLinearly(t *testing.T) {
 // that runs the part.
 var partsOfAPass = map[string]func(loop.Pass) func(){
 	"standing": func(p loop.Pass) func() {
-		state, now := selfstate.New(p.Started, nil), p.Started
+		state, now := selfstate.New(p.Started, nil, settling.BootRecord{}), p.Started
 		before := p.Snapshot
 		before.Members = slices.Concat(before.Members, before.Departed)
 		state.Step(now, selfstate.Inputs{Cluster: before})

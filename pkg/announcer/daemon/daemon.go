@@ -144,9 +144,11 @@ func Run(ctx context.Context, o Options, h Host) error {
 			table.observe(p)
 			observe(p)
 		},
-		History:  history,
-		Remember: stateFile.Save,
-		Log:      log,
+		History:      history,
+		Remember:     stateFile.Save,
+		Boot:         stateFile.Boot(),
+		RememberBoot: stateFile.SaveBoot,
+		Log:          log,
 	})
 	log.Info("starting", "node", o.Node, "version", version.String(), "observeOnly", o.ObserveOnly)
 	return runUntilLeft(stopping, loop, gossip,

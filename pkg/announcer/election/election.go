@@ -25,7 +25,7 @@ import (
 //
 // A change to the rules needs a new version, and must apply only while all members gossip that
 // version. Otherwise two releases would elect different owners during an upgrade.
-const Rules = 8
+const Rules = 9
 
 // Owner returns the candidate node that wins the election for address, or false if there are no
 // candidates. The candidates may be in any order but must be unique, and address must not be

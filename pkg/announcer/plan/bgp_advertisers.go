@@ -89,13 +89,17 @@ func (v *view) advertiser(address netip.Addr) Advertiser {
 		return h
 	}
 	ownTier, ok := self.bgpTier()
-	services := v.servedServices(address, v.routedServices(address, v.selectedHere()), ownTier)
+	routed := v.routedServices(address, v.selectedHere())
+	services := v.servedServices(address, routed, ownTier)
 	if !ok || (ownTier.isDrained() && len(services) == 0) {
 		h.Reason = Draining
 		return h
 	}
 	if len(services) == 0 {
 		h.Reason = cmp.Or(self.member.Unfit, self.leaveReason(), NoLocalEndpoint)
+		if len(v.wonServices(address, routed, ownTier)) > 0 {
+			h.Reason = Booted
+		}
 		return h
 	}
 	a := advertisedAddress{address: address, services: services}

@@ -100,8 +100,10 @@ type bgpCandidates struct {
 	best  []int          // the nodes that advertise: the best non-empty tier, and its fallbacks if it has no session
 	names []string       // the names of the nodes in best; computed lazily
 
+	covering []int // the nodes to which booted nodes leave the route; nil while no member has just booted
+
 	// disconnected lists the nodes whose route would reach no peer, and bestDisconnected is its
-	// intersection with best. Both are only for reports.
+	// intersection with best. They affect only reports, and the routes of booted nodes.
 	disconnected, bestDisconnected []int
 }
 
@@ -132,6 +134,12 @@ func (v *view) newBGPCandidates(indices, disconnected []int, drainedKeep bool) *
 		if slices.ContainsFunc(nodes, func(index int) bool { return !v.nodes[index].member.NoSession }) {
 			break
 		}
+	}
+	if v.anyBooted {
+		c.covering = v.covering(c)
+	}
+	if len(c.covering) > 0 {
+		c.best = slices.DeleteFunc(c.best, func(index int) bool { return v.nodes[index].waitsAfterBoot() })
 	}
 	slices.Sort(c.best)
 	c.bestDisconnected = intersect(c.best, disconnected)

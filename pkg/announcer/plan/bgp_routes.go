@@ -66,7 +66,8 @@ const defaultLocalPref = 100
 // Peerings returns the desired BGP sessions and routes of s.Node, in configuration order. There is
 // no election: a node advertises every address for which it is eligible. A node that is still
 // starting (passive) or in hold-down (settling) advertises its routes too. Otherwise a restarted
-// announcer would withdraw the routes that its routers have retained.
+// announcer would withdraw the routes that its routers have retained. Only a boot delays routes: see
+// bgp_boot.go.
 func Peerings(s Snapshot) []Peering {
 	if len(s.Config.BGP.Peers) == 0 {
 		return nil // avoid indexing the Services
@@ -238,11 +239,22 @@ func (v *view) routedServices(address netip.Addr, here []bool) []routedService {
 }
 
 // servedServices returns the subset of services for which this node advertises address by BGP,
-// assuming that its health tier is own. That is all of them if it can serve them all. If no node
-// can, the first subset from decidingGroups that any node can serve is used. A node that is unfit
-// or leaving advertises only if no node in a better tier does. A node without a session counts
-// only if neither it nor this node is drained.
+// assuming that its health tier is own. It is the result of wonServices, unless the node has just booted
+// and leaves the address to another node.
 func (v *view) servedServices(address netip.Addr, services []routedService, own tier) []routedService {
+	won := v.wonServices(address, services, own)
+	if own == normal && v.nodes[v.self].waitsAfterBoot() && v.isCovered(address, won) {
+		return nil
+	}
+	return won
+}
+
+// wonServices returns the subset of services for which this node's health tier, own, lets it
+// advertise address. That is all of them if it can serve them all. If no node can, the first
+// subset from decidingGroups that any node can serve is used. A node that is unfit or leaving
+// advertises only if no node in a better tier does. A node without a session counts only if neither
+// it nor this node is drained.
+func (v *view) wonServices(address netip.Addr, services []routedService, own tier) []routedService {
 	if own == normal && v.serves(services) {
 		return services // the common case
 	}

@@ -31,7 +31,8 @@
 //  6. If the owner's announcer is down, choose a stand-in (standin.go).
 //
 // BGP has no election: every node that can serve an address advertises it (bgp_routes.go). A
-// drained node is a last resort for Services with policy Local (bgp_drain.go).
+// drained node is a last resort for Services with policy Local (bgp_drain.go), and a node that has
+// just booted leaves its routes to healthy nodes (bgp_boot.go).
 //
 // A cluster may have thousands of addresses and nodes, so the code refers to nodes and
 // advertisements by index, and caches every result that addresses share. [Planner] also caches

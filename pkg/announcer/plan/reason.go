@@ -52,6 +52,7 @@ const (
 	NoLocalEndpoint    Reason = "NoLocalEndpoint"    // externalTrafficPolicy is Local, and the node has no ready endpoint
 	NoPeer             Reason = "NoPeer"             // the advertisement applies to none of the node's BGP peers
 	NoBGPSession       Reason = "NoBGPSession"       // the node should advertise the address, but has no BGP session
+	Booted             Reason = "Booted"             // the node has just booted or is new, and leaves the BGP route to healthy nodes
 	NodeNotReady       Reason = "NodeNotReady"       // the Node has been NotReady for a minute
 	NetworkUnavailable Reason = "NetworkUnavailable" // the Node's pod network is down; a node that owns addresses gets a minute to recover
 	DataPathDown       Reason = "DataPathDown"       // the node's kube-proxy is unhealthy or has exited
@@ -163,6 +164,8 @@ func (r Reason) ofNode() string {
 		return "externalTrafficPolicy is Local and it has no ready endpoint"
 	case NoPeer:
 		return "no BGP peer of this node gets this advertisement"
+	case Booted:
+		return "it has just booted or is new, and leaves the route to other nodes while its pod network starts"
 	case NoBGPSession:
 		return "it has no session with any of its BGP peers"
 	default:

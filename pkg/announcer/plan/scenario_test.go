@@ -154,7 +154,7 @@ type (
 		NetworkUnavailable bool
 		Drain, Cordoned    bool
 		Announcer          string // none, away, awaited, passive, draining, stopping, departed (counts as missing only if Ready)
-		Standing           string // settling, keeping, stale, noSession, or the reason why it is unfit
+		Standing           string // settling, keeping, booted, stale, noSession, or the reason why it is unfit
 		LostSessions       []PeerFamily
 		Ready              bool
 		Links              map[string]linkDoc
@@ -263,6 +263,8 @@ func (n nodeDoc) member(name string) Member {
 		m.Settling = true
 	case "keeping":
 		m.Settling, m.Keeping = true, true
+	case "booted":
+		m.Booted = true
 	case "stale":
 		m.Stale = true
 	case "noSession":

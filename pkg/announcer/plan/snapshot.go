@@ -236,6 +236,11 @@ type Standing struct {
 	// addresses whose home it is. For these addresses it ranks as if it had settled.
 	Keeping bool `json:",omitempty"`
 
+	// Booted is true for the settling time after a boot, or on a new Node, because the pod network may
+	// not be up yet. The node then advertises by BGP only the addresses that no healthy node does. It
+	// does not affect the layer 2 election, but is also set without BGP, because a drain waits for it.
+	Booted bool `json:",omitempty"`
+
 	// NoAPI is true if the node has not reached the API server for NoAPIAfter. It does not affect
 	// the rank directly, but a node becomes Stale only while most other nodes have API server
 	// access.

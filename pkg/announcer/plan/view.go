@@ -19,6 +19,7 @@ type view struct {
 	selfName        string         // the name of this announcer's Node
 	self            int            // the index of that Node, -1 if it is unknown
 	lacksQuorum     bool           // see Snapshot.LacksQuorum
+	anyBooted       bool           // a member has Standing.Booted
 	confidence      Confidence
 	keeping         map[string]bool       // the members that are Keeping, by name
 	unaware         map[netip.Addr]string // see Snapshot.Unaware
@@ -60,6 +61,7 @@ func newEmptyView(s Snapshot, maxListed int) *view {
 		unaware:        s.Unaware,
 		awaited:        MemberNames(s.Awaited, func(*Member) bool { return true }),
 		lacksQuorum:    s.LacksQuorum(),
+		anyBooted:      slices.ContainsFunc(s.Members, func(m Member) bool { return m.Booted }),
 		nodes:          newNodes(s),
 		config:         s.Config,
 		reserved:       reservedAddresses(s),

@@ -49,6 +49,8 @@ the node is unfit. A star marks the queried announcer.
   INTERFACES  its network interfaces
 
 "away": the node is up but its announcer is down, so stand-ins do proxy ARP for it.
+"booted": the node has just booted or is new. For membership.settle, it leaves its BGP
+routes to healthy nodes, because its pod network may not be up yet.
 "no ping": the node does not respond to pings, so it cannot get a stand-in.
 
 Exit code: 0, or 1 if the announcer is unreachable.`

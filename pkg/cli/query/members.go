@@ -34,17 +34,20 @@ type Member struct {
 
 	StandIns []string `json:"standIns,omitempty"` // the nodes that do proxy ARP for it while its announcer is down
 	NoEcho   bool     `json:"noEcho,omitempty"`   // the node does not respond to pings
+	Booted   bool     `json:"booted,omitempty"`   // the node has just booted or is new, and its pod network may not be up
 }
 
 // Away is the state of a node that is up while its announcer is down.
 const Away = "away"
 
 // StateText returns the member's state for display. It adds the stand-ins (nodes that do proxy ARP
-// for the member), or a note if the member does not respond to pings.
+// for the member), or a note if the member has just booted or does not respond to pings.
 func (m Member) StateText() string {
 	switch {
 	case len(m.StandIns) > 0:
 		return m.State + " (stand-in: " + strings.Join(m.StandIns, ", ") + ")"
+	case m.Booted:
+		return m.State + " (booted)"
 	case m.NoEcho:
 		return m.State + " (no ping)"
 	}
@@ -89,7 +92,7 @@ func NewMembers(p debugapi.Plan) Members {
 	for _, m := range p.World.Members {
 		list.Members = append(list.Members, Member{
 			Name: m.Name, State: stateOf(m), Rules: m.Rules, Config: m.Config, Links: describeLinks(m.Links), Owns: owns[m.Name],
-			StandIns: standIns[m.Name], NoEcho: m.NoEcho,
+			StandIns: standIns[m.Name], NoEcho: m.NoEcho, Booted: m.Booted && !m.Away,
 		})
 	}
 	for _, n := range p.World.Nodes {

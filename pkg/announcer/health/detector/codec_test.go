@@ -51,6 +51,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 		{lostSessions: "AAAAA"},
 		{lostSessions: "AAAAABBBBB", proxy: plan.ProxyEnded, digest: 1},
 		{digest: 1, bondDelay: time.Second},
+		{booted: true, config: "0123456789ab", keyIDs: "abcd"},
 		{settling: true, noSession: true, config: "0123456789ab", keyIDs: "abcd"},
 		{
 			stale: true, noAPI: true, established: true, instanceID: 1<<64 - 1, incarnation: 1<<64 - 1, seq: 1<<64 - 1, linksSeq: 1<<64 - 1,

@@ -51,6 +51,7 @@ const (
 	flagProxyAnswers byte = 1 << iota
 	flagProxyEnded
 	flagLostSessions // the lost sessions follow this byte
+	flagBooted
 )
 
 // metadata is the state that a member gossips about itself. It encodes to about 40 bytes, and
@@ -72,7 +73,7 @@ type metadata struct {
 	padding int // how many zero bytes encode adds
 
 	// See plan.Standing.
-	settling, stale, noAPI, keeping, noSession, sysctlsOff bool
+	settling, stale, noAPI, keeping, noSession, sysctlsOff, booted bool
 
 	established bool // see State.Established
 
@@ -139,7 +140,7 @@ func (md metadata) moreFlags() byte {
 // thirdFlags returns the third byte of flags.
 func (md metadata) thirdFlags() byte {
 	return flag(md.proxy == plan.ProxyAnswers, flagProxyAnswers) | flag(md.proxy == plan.ProxyEnded, flagProxyEnded) |
-		flag(md.lostSessions != "", flagLostSessions)
+		flag(md.lostSessions != "", flagLostSessions) | flag(md.booted, flagBooted)
 }
 
 // active reports whether the announcer announces its own IPs: it is not passive, leaving or
@@ -211,6 +212,7 @@ func decodeMetadata(b []byte) (metadata, error) {
 	}
 	if len(r.buf) > 0 {
 		third := r.byte()
+		md.booted = third&flagBooted != 0
 		switch {
 		case third&flagProxyAnswers != 0:
 			md.proxy = plan.ProxyAnswers
@@ -244,7 +246,7 @@ func (r *reader) alphanumeric(limit int) string {
 func (md metadata) standing() plan.Standing {
 	return plan.Standing{
 		Settling: md.settling, Keeping: md.keeping, Stale: md.stale, NoAPI: md.noAPI, NoSession: md.noSession, Unfit: plan.Reason(md.unfit),
-		SysctlsOff: md.sysctlsOff, Proxy: md.proxy, LostSessions: md.lostSessions,
+		SysctlsOff: md.sysctlsOff, Proxy: md.proxy, LostSessions: md.lostSessions, Booted: md.booted,
 	}
 }
 

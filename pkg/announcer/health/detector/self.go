@@ -106,6 +106,7 @@ func (s *step) publish(state State) {
 	next.config = state.Config
 	next.unfit = string(state.Unfit)
 	next.keeping = state.Keeping
+	next.booted = state.Booted
 	next.noSession = state.NoSession
 	next.lostSessions = state.LostSessions
 	next.sysctlsOff = state.SysctlsOff

@@ -33,7 +33,7 @@ func TestStandingTravels(t *testing.T) {
 	c := newCluster(t)
 	c.startAll("a", "b")
 	s := State{
-		Standing:    plan.Standing{Settling: true, Stale: true, NoAPI: true, NoSession: true, LostSessions: "ABCDE", Unfit: plan.DataPathDown},
+		Standing:    plan.Standing{Settling: true, Stale: true, NoAPI: true, NoSession: true, Booted: true, LostSessions: "ABCDE", Unfit: plan.DataPathDown},
 		Established: true, Config: "0123456789ab",
 	}
 	c.live["a"].Publish(s)

@@ -29,9 +29,10 @@ const (
 	isKeeping
 	hasNoSession
 	isStranded
+	isBooted
 
-	// These leave the rank as it is, or raise it.
-	harmless = hasNoAPI | isKeeping | hasNoSession | isStranded
+	// These leave the rank in the election as it is, or raise it.
+	harmless = hasNoAPI | isKeeping | hasNoSession | isStranded | isBooted
 )
 
 func (f findings) has(any findings) bool { return f&any != 0 }
@@ -65,6 +66,7 @@ var rules = []rule{
 	{isSettling, "it has found none of the expected announcers", (*step).alone},
 	{isSettling, "it was settling, and lacks an API server that half of the members have", (*step).missesChanges},
 	{isKeeping, "it is settling, and already serves all addresses whose home it is", (*step).keeps},
+	{isBooted, "it has booted or is new, and joined established members less than `settle` ago", (*step).waitsAfterBoot},
 	{hasNoSession, "it has BGP peers, and no session with any", func(s *step) bool { return s.NoSession }},
 	{isStranded, "it has neither a gateway nor an API server, or had neither in the last 10 s", (*step).stranded},
 }
@@ -75,6 +77,7 @@ func (f findings) standing() plan.Standing {
 	s := plan.Standing{
 		Settling:  f.has(isSettling),
 		Keeping:   f.has(isKeeping),
+		Booted:    f.has(isBooted),
 		Stale:     f.has(isStale),
 		NoAPI:     f.has(hasNoAPI),
 		NoSession: f.has(hasNoSession),
@@ -106,6 +109,7 @@ func (s *step) rank() {
 	s.updateFailureReport()
 	s.updateAPITimes()
 	s.self.Settled = s.settling.Step(s.now, s.settlingInputs())
+	s.self.BootWait = s.bootWait.Step(s.now, s.bootInputs())
 	s.found = 0
 	s.self.Reason = ""
 	for _, r := range rules {

@@ -42,7 +42,7 @@ type node struct {
 }
 
 func newNode(t *testing.T, nodes string, h settling.History) *node {
-	n := &node{State: New(noon, h), Inputs: Inputs{Cluster: clusterOf(nodes)}, t: t, now: noon}
+	n := &node{State: New(noon, h, settling.BootRecord{}), Inputs: Inputs{Cluster: clusterOf(nodes)}, t: t, now: noon}
 	n.Cluster.Config.Membership.Settle = 30 * time.Second
 	return n
 }
@@ -78,7 +78,7 @@ func describe(s SelfState) string {
 
 func words(s plan.Standing) string {
 	out := []string{string(s.Unfit)}
-	for word, is := range map[string]bool{"NoAPI": s.NoAPI, "Stale": s.Stale, "Settling": s.Settling, "Keeping": s.Keeping, "NoSession": s.NoSession, "Stranded": s.Stranded} {
+	for word, is := range map[string]bool{"NoAPI": s.NoAPI, "Stale": s.Stale, "Settling": s.Settling, "Keeping": s.Keeping, "NoSession": s.NoSession, "Stranded": s.Stranded, "Booted": s.Booted} {
 		if is {
 			out = append(out, word)
 		}

@@ -31,6 +31,7 @@ type Inputs struct {
 	Reclaim          Reclaim   // what became of this node's addresses after it lost its carrier
 
 	LostSessions plan.PeerFamilies // see plan.Standing
+	Boot         settling.Boot     // as the local Node reports it
 
 	// Announced returns a Service's Announced condition, given its namespace/name. If it is nil,
 	// this node waits for no other node at startup.
@@ -58,6 +59,9 @@ type SelfState struct {
 
 	// Settled is the hold-down (settling) result of this step. The caller must store its History.
 	Settled settling.Result
+
+	// BootWait is this step's result of the wait after a boot. The caller must store its Record.
+	BootWait settling.BootResult
 
 	// Reannouncements is incremented whenever the node must announce its IPs again.
 	Reannouncements int
@@ -93,6 +97,7 @@ type State struct {
 	heldInVain bool      // plan.HeldInVain at the moment when this process began to take part
 
 	settling        *settling.State
+	bootWait        *settling.BootWait
 	startup         startupGrace
 	rejoin          rejoinState
 	api             apiTimes
@@ -117,9 +122,12 @@ type State struct {
 }
 
 // New returns the state of a starting announcer, in the Syncing phase. h is the node's stored
-// history of starts, stops and failures.
-func New(now time.Time, h settling.History) *State {
-	return &State{self: SelfState{Passive: true}, settling: settling.New(now, h), startup: startupGrace{newNode: len(h) == 0}, offers: offers{}}
+// history of starts, stops and failures, and boot is its stored record of the last boot.
+func New(now time.Time, h settling.History, boot settling.BootRecord) *State {
+	return &State{
+		self: SelfState{Passive: true}, settling: settling.New(now, h), bootWait: settling.NewBootWait(boot),
+		startup: startupGrace{newNode: len(h) == 0}, offers: offers{},
+	}
 }
 
 // step is the context of one call of Step or Stop. The guards and actions of both tables are its
@@ -197,6 +205,7 @@ func (s *State) End(now time.Time) settling.History {
 func (s *step) nextDeadline() time.Time {
 	return EarliestAfter(s.now,
 		s.self.Settled.Next,                                      // settling changes its phase
+		s.self.BootWait.Until,                                    // Booted ends
 		s.contactDeadline(),                                      // Meeting ends
 		s.startup.deadline(),                                     // the wait for other announcers to start ends
 		s.api.staleAt(),                                          // the node becomes Stale

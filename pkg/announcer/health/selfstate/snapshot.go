@@ -46,6 +46,7 @@ func (s *step) withSelf() []plan.Member {
 	self.Draining = s.self.Draining()
 	self.Ending = s.self.Phase == Leaving
 	self.Away = false
+	self.Booted = s.self.Booted // it changes no owner, and the first election already yields routes
 	switch {
 	case !s.before.Passive:
 		self.Standing = s.self.Standing

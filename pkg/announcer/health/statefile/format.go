@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 )
 
@@ -20,55 +22,58 @@ const (
 	maxFileSize = 64 << 10
 )
 
-// document is the JSON structure of the file.
+// document is the JSON structure of the file. Readers ignore unknown keys.
 type document struct {
-	Version int              `json:"version"`
-	Events  settling.History `json:"events"`
+	Version int                 `json:"version"`
+	Events  settling.History    `json:"events"`
+	Boot    settling.BootRecord `json:"boot,omitzero"`
 }
 
-// load reads the history from a file. It returns nil and no error if path is empty or the file does
-// not exist.
-func load(path string) (settling.History, error) {
+// load reads a state file. It returns no error if path is empty or the file does not exist.
+func load(path string) (document, error) {
 	if path == "" {
-		return nil, nil
+		return document{}, nil
 	}
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		// The node is new, unless earlier announcers were unable to create the file.
+		writable := unix.Access(filepath.Dir(path), unix.W_OK) == nil
+		return document{Boot: settling.BootRecord{Waiting: writable}}, nil
 	}
 	if err != nil {
-		return nil, err
+		return document{}, err
 	}
 	text, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
 	err = errors.Join(err, file.Close())
 	if err != nil {
-		return nil, fmt.Errorf("read: %w", err)
+		return document{}, fmt.Errorf("read: %w", err)
 	}
 	if len(text) > maxFileSize {
-		return nil, fmt.Errorf("it has more than %d bytes", maxFileSize)
+		return document{}, fmt.Errorf("it has more than %d bytes", maxFileSize)
 	}
 	return parse(text)
 }
 
 // parse decodes the contents of a state file, and rejects unknown versions.
-func parse(text []byte) (settling.History, error) {
+func parse(text []byte) (document, error) {
 	var d document
 	if err := json.Unmarshal(text, &d); err != nil {
-		return nil, fmt.Errorf("parse: %w", err)
+		return document{}, fmt.Errorf("parse: %w", err)
 	}
 	if d.Version != version {
-		return nil, fmt.Errorf("it has version %d, this release reads %d", d.Version, version)
+		return document{}, fmt.Errorf("it has version %d, this release reads %d", d.Version, version)
 	}
-	return d.Events, nil
+	return d, nil
 }
 
-// store writes history to path atomically, so that a host crash leaves either the old file or the
+// store writes d to path atomically, so that a host crash leaves either the old file or the
 // new one. A leftover temporary file is overwritten. It does nothing if path is empty.
-func store(path string, history settling.History) error {
+func store(path string, d document) error {
 	if path == "" {
 		return nil
 	}
-	text, err := json.Marshal(document{version, history})
+	d.Version = version
+	text, err := json.Marshal(d)
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}

@@ -59,6 +59,9 @@ func TestLastHistoryIsFoundAfterARestart(t *testing.T) {
 
 func TestFileKeepsItsFormat(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "record")
+	if err := store(path, document{}); err != nil { // so that the node is not new
+		t.Fatal(err)
+	}
 	live(t, path, stopped)
 	const want = `{"version":1,"events":[{"at":"2026-11-30T12:00:00Z","kind":"start"},{"at":"2026-11-30T13:00:00Z","kind":"stop"}]}` + "\n"
 	if got, err := os.ReadFile(path); err != nil || string(got) != want {
@@ -80,16 +83,63 @@ func TestStoredFileIsRead(t *testing.T) {
 	}
 }
 
+func TestBootAndHistoryDoNotOverwriteEachOther(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "record")
+	live(t, path, started)
+	boot := settling.BootRecord{Boot: settling.Boot{ID: "b1", NodeUID: "u1"}, Waiting: true}
+	f, _ := Open(path, slog.Default())
+	f.SaveBoot(boot)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := f.Run(ended); err != nil {
+		t.Fatal(err)
+	}
+	if found, _ := live(t, path, stopped); !slices.Equal(found, started) {
+		t.Errorf("after SaveBoot the history is %v", found)
+	}
+	if f, _ := Open(path, slog.Default()); f.Boot() != boot {
+		t.Errorf("after Save the boot is %+v", f.Boot())
+	}
+
+	// Earlier releases require version 1, and ignore the last key.
+	const want = `{"version":1,"events":[{"at":"2026-11-30T12:00:00Z","kind":"start"},{"at":"2026-11-30T13:00:00Z","kind":"stop"}],` +
+		`"boot":{"id":"b1","nodeUID":"u1","waiting":true}}` + "\n"
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("wrote %s, %v", got, err)
+	}
+}
+
+// Otherwise every restart would delay the node's routes.
+func TestOnlyAFileThatCanBeCreatedMarksANewNode(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"without-boot": `{"version":1,"events":[]}`, "damaged": "{"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for path, isNew := range map[string]bool{
+		filepath.Join(dir, "record"):            true,
+		filepath.Join(dir, "without-boot"):      false,
+		filepath.Join(dir, "damaged"):           false,
+		filepath.Join(dir, "missing", "record"): false,
+		"":                                      false,
+	} {
+		if f, _ := Open(path, slog.New(slog.DiscardHandler)); f.Boot() != (settling.BootRecord{Waiting: isNew}) {
+			t.Errorf("%q yields %+v", path, f.Boot())
+		}
+	}
+}
+
 func TestSaveDoesNotWaitForTheDisk(t *testing.T) {
 	r, _ := Open("", slog.Default())
 	r.Save(started)
 	r.Save(stopped)
-	if pending := <-r.pending; !slices.Equal(pending, stopped) {
+	if pending := <-r.pending; !slices.Equal(pending.Events, stopped) {
 		t.Errorf("%v is pending", pending)
 	}
 }
 
-// With any invalid file, the node logs a warning, counts as new, and then writes a valid file.
+// With any invalid file, the node logs a warning, has no history, and then writes a valid file.
 func TestUselessFilesAreNoObstacle(t *testing.T) {
 	for what, text := range map[string]string{
 		"empty":          "",
@@ -136,12 +186,12 @@ func TestEmptyPathWritesNothing(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"version":1,"events":[{"at":"2026-11-30T12:00:00Z","kind":"start"}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		h, err := parse(text)
+		d, err := parse(text)
 		if err != nil {
 			return
 		}
 		now := time.Now()
-		if wait := h.Sane(now).Wait(now, settle); wait < settle || wait > time.Hour {
+		if wait := d.Events.Sane(now).Wait(now, settle); wait < settle || wait > time.Hour {
 			t.Errorf("settles for %s", wait)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/kubenode"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
@@ -20,6 +21,7 @@ type node struct {
 	notReady bool         // the Ready condition is False, not merely Unknown
 
 	kubeletPort uint16 // zero if not reported
+	boot        settling.Boot
 }
 
 // convertNode reduces a Node to its cached form, which omits all fields that a heartbeat changes.
@@ -32,6 +34,7 @@ func convertNode(o *corev1.Node) (node, bool) {
 		internal:    kubenode.Addresses(o, corev1.NodeInternalIP),
 		notReady:    kubenode.Condition(o, corev1.NodeReady) == corev1.ConditionFalse,
 		kubeletPort: uint16(o.Status.DaemonEndpoints.KubeletEndpoint.Port),
+		boot:        settling.Boot{ID: o.Status.NodeInfo.BootID, NodeUID: string(o.UID)},
 	}, true
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -20,4 +21,11 @@ func (w *Watcher) OwnNode() (plan.Node, error) {
 		return plan.Node{}, errors.New("the Node does not exist")
 	}
 	return n.Node, nil
+}
+
+// ownBoot returns the boot that this announcer's Node reports, or zero if the Node does not exist.
+func (w *Watcher) ownBoot() settling.Boot {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.nodes.rows[w.o.Node].boot
 }

@@ -66,6 +66,7 @@ func (s *Source) Inputs() (selfstate.Inputs, error) {
 	snapshot.Gossip = v.Gossip
 	return selfstate.Inputs{
 		Cluster: snapshot, LastPingAnswered: v.Answered, NotReady: w.notReady(), APILostAt: w.apiLostSince(time.Now()), Proxy: w.proxy.read(),
+		Boot: w.ownBoot(),
 		Announced: func(service string) selfstate.Condition {
 			c := w.Announced(service)
 			return selfstate.Condition{Status: c.Status, Message: c.Message, ServedSince: c.ServedSince}
