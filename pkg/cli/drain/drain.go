@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	v1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -39,6 +40,10 @@ the node announces nothing. New connections succeed throughout. With layer 2, th
 keeps announcing each IP until the new owner does. With BGP, it makes its routes less
 preferred, and then withdraws them. The last line of output states whether you may
 reboot the node.
+
+If another node has just booted, its pod network may not be up yet. So the command first
+waits for that node's hold-down, for at most --timeout, and then goes on. It does not
+with --wait=false, or if the node is drained already.
 
 The node keeps serving its open TCP connections for the time set by linger in the
 configuration's advertisement, and the command prints how many are left.
@@ -129,13 +134,14 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if _, err := client.CoreV1().Nodes().Get(cmd.Context(), args[0], metav1.GetOptions{}); err != nil {
+			node, err := client.CoreV1().Nodes().Get(cmd.Context(), args[0], metav1.GetOptions{})
+			if err != nil {
 				return fmt.Errorf("get node %s: %w", args[0], err)
 			}
 			if o.dryRun {
 				return dryRunDrain(cmd.Context(), c, client, args[0], cmd.OutOrStdout())
 			}
-			return o.drain(cmd.Context(), c, client, args[0], cmd.OutOrStdout())
+			return o.drain(cmd.Context(), c, client, node, cmd.OutOrStdout())
 		},
 	}
 	fs := cmd.Flags()
@@ -143,7 +149,7 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 	fs.BoolVar(&o.force, "force", false, "drain even if the node has the last BGP session for an address")
 	fs.BoolVar(&o.wait, "wait", true, "wait until the node announces nothing")
 	fs.BoolVar(&o.requireEmpty, "require-empty", false, "also wait for Services with externalTrafficPolicy: Local whose only pods are on the node")
-	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait")
+	fs.DurationVar(&o.timeout, "timeout", time.Minute, "maximum time to wait for nodes that have just booted, and again for the IPs to move")
 	fs.DurationVar(&o.connectionsTimeout, "wait-connections", 0, "then wait up to this long for its TCP connections to finish")
 	return cmd
 }
@@ -185,10 +191,14 @@ func dryRunDrain(ctx context.Context, c *cluster.Cluster, client kubeclient.Clie
 	return err
 }
 
-// drain sets the drain annotation on node and, unless --wait=false, prints the progress until its
+// drain sets the drain annotation on a Node and, unless --wait=false, prints the progress until its
 // IPs have moved. Without --force, it refuses if the node has the last BGP session for an IP.
-func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kubeclient.Client, node string, w io.Writer) error {
-	announcers := c.ReadReports(ctx)
+func (o drainOptions) drain(ctx context.Context, c *cluster.Cluster, client kubeclient.Client, object *v1.Node, w io.Writer) error {
+	node := object.Name
+	announcers, err := o.awaitBootedNodes(ctx, c, client, object, w)
+	if err != nil {
+		return err
+	}
 	if err := refuseLastSession(announcers.Plan, node); err != nil && !o.force {
 		warnOfMissingAnnouncers(reports.AfterDrain(announcers.Snapshot, node), node, w)
 		return err
