@@ -92,14 +92,9 @@ func Want(p Plan, h History) Table {
 			t.DefaultLinks = append(t.DefaultLinks, l.Name)
 		}
 	}
-	near := newSegment(s)
+	near := newSegment(s, plan.Link.HasCarrier)
 	t.Own, t.CiliumReplacesKubeProxy = near.of[s.Node], near.ciliumReplacesKubeProxy
-	t.Entries = slices.Grow(t.Entries, len(h))
-	for _, a := range p.addresses {
-		if holders, ok := h[a.Address]; ok && !holders.allSuspended() {
-			t.Entries = append(t.Entries, near.entry(a, holders))
-		}
-	}
+	t.Entries = p.entries(h, near)
 	t.HasIPv4 = slices.ContainsFunc(t.Entries, func(e Entry) bool { return e.Address.Is4() }) ||
 		slices.ContainsFunc(s.Config.Pools, func(pool config.Pool) bool { return pool.Size(config.IPv4) > 0 })
 	t.Lingers = slices.ContainsFunc(p.addresses, func(a address) bool { return a.Linger > 0 })
@@ -109,6 +104,30 @@ func Want(p Plan, h History) Table {
 	t.RelayLink, t.ClientLink = relayLinks(p, near.address(s.Node, netip.IPv4Unspecified()))
 	t.Unrelayable = unrelayable(p, h)
 	return t
+}
+
+// entries returns the entry of each Service IP in h. near is the segment of the interfaces with a carrier.
+//
+// An unplugged node also keeps the entries that lead over an interface without a carrier, because clients'
+// packets may return with the carrier. But if they can arrive on another interface meanwhile, the relayed
+// packets would be lost, and their connections would hang instead of being reset.
+func (p Plan) entries(h History, near segment) []Entry {
+	unplugged := isUnplugged(p.snapshot)
+	var replugged segment
+	if unplugged {
+		replugged = newSegment(p.snapshot, func(plan.Link) bool { return true })
+	}
+	entries := slices.Grow([]Entry(nil), len(h))
+	for _, a := range p.addresses {
+		switch holders, ok := h[a.Address]; {
+		case !ok, holders.allSuspended():
+		case unplugged && !reachesClients(p.snapshot, a.Verdict):
+			entries = append(entries, replugged.entry(a, holders))
+		default:
+			entries = append(entries, near.entry(a, holders))
+		}
+	}
+	return entries
 }
 
 // segment contains the IPs at which this node reaches other nodes without a router.
@@ -122,9 +141,10 @@ type segment struct {
 	cachedReachable map[config.Family]func(nodes []string) []string
 }
 
-func newSegment(s plan.Snapshot) segment {
+// newSegment returns the segment of the interfaces for which relays is true.
+func newSegment(s plan.Snapshot, relays func(plan.Link) bool) segment {
 	onLink := func(a netip.Addr) bool {
-		return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.Up && inSubnet(l, a) })
+		return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return relays(l) && inSubnet(l, a) })
 	}
 	near := segment{s.Node, map[string][]netip.Addr{}, serviceproxy.CiliumReplacesKubeProxy(s.Self.Proxy), map[config.Family]func([]string) []string{}}
 	for _, n := range s.Nodes {
@@ -184,6 +204,11 @@ func (s segment) entry(a address, h Holders) Entry {
 		chain = append(chain, serving...)
 	}
 	slices.Sort(chain)
+	if n := len(h.Retained); n > 0 && n <= MaxChain {
+		if longer := withNodes(chain, slices.Values(s.reachable(h.Retained, a.Address))); len(longer) <= MaxChain {
+			chain = longer
+		}
+	}
 	for _, node := range slices.Backward(chain) {
 		if node != s.self {
 			e.First = s.address(node, a.Address)

@@ -72,10 +72,11 @@ func TestFieldsOfTheTable(t *testing.T) {
 		"IPv4 only in a Service":            {"", changes{noPools}, hasIPv4, "true"},
 		"no IPv4":                           {"", changes{noPools, podsOn()}, hasIPv4, "false"},
 
-		"the owner":                        {"", changes{hasPort}, entry, "[true true 1 invalid IP]"},
-		"another owner":                    {"", changes{podsOn("n2")}, entry, "[false false 0 192.0.2.2]"},
-		"another owner, without draining":  {noLinger, changes{podsOn("n2")}, entry, "[false false 0 invalid IP]"},
-		"another owner, without a carrier": {"", changes{podsOn("n2"), eth0Down}, entry, "[false false 0 invalid IP]"},
+		"the owner":                         {"", changes{hasPort}, entry, "[true true 1 invalid IP]"},
+		"another owner":                     {"", changes{podsOn("n2")}, entry, "[false false 0 192.0.2.2]"},
+		"another owner, without draining":   {noLinger, changes{podsOn("n2")}, entry, "[false false 0 invalid IP]"},
+		"another owner, without a carrier":  {"", changes{podsOn("n2"), eth0Down}, entry, "[false false 0 192.0.2.2]"},
+		"another owner, and only an uplink": {"", changes{podsOn("n2"), eth0Down, uplink}, entry, "[false false 0 invalid IP]"},
 
 		"clients only on the relay interface": {"", nil, relay, "eth0,"},
 		"an uplink":                           {"", changes{uplink}, relay, "eth0,eth1"},

@@ -23,6 +23,10 @@ type Holders struct {
 	// relayed to them. A node that was only paused still has its connections when it resumes.
 	Suspended map[string]time.Time
 
+	// Retained lists the nodes that have left Serving while this node isUnplugged, sorted. They stay in
+	// the relay chain, because they may only have been unreachable from here.
+	Retained []string
+
 	// Restarting are the nodes that have left Serving because their announcer restarts, each with
 	// the time until which the BGP routers keep its routes.
 	Restarting map[string]time.Time
@@ -43,7 +47,7 @@ func (h Holders) includes(node string) bool {
 // allSuspended reports whether no node serves or drains the IP, and only unreachable nodes, which
 // may resume, could still have connections.
 func (h Holders) allSuspended() bool {
-	return len(h.Suspended) > 0 && len(h.Serving)+len(h.Former) == 0
+	return len(h.Suspended) > 0 && len(h.Serving)+len(h.Former)+len(h.Retained) == 0
 }
 
 // Step returns the History that results from applying p at now, and does not modify h. silent names
@@ -60,9 +64,16 @@ func (h Holders) allSuspended() bool {
 //
 // A ping reply does not end a suspension. A node that has rebooted replies before it has its
 // nftables rules, and would reset the connections of the nodes after it in the relay chain.
+//
+// An unplugged node reaches no other node, and a BGP router sends it packets again before the gossip
+// has recovered. So it ignores silent, and lists the nodes that stop serving in Retained too.
 func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 	members, active, died := memberNames(p.snapshot), activeNames(p.snapshot), unreachableNodes(p.snapshot)
 	restarts := restartTimes(p.snapshot)
+	unplugged := isUnplugged(p.snapshot)
+	if unplugged {
+		silent = nil
+	}
 	next := make(History, len(h))
 	for _, a := range p.addresses {
 		end := now.Add(a.Linger)
@@ -90,9 +101,12 @@ func (h History) Step(now time.Time, p Plan, silent map[string]bool) History {
 		for node, until := range before.Suspended {
 			keep(node, until, !active[node])
 		}
+		if unplugged {
+			holders.Retained = withNodes(before.Retained, difference(before.Serving, a.Serving))
+		}
 		holders.PuntsFrom = nextPuntsFrom(now, p.snapshot.Node, before, holders)
 		holders.Task = p.nextTask(now, a, before, holders)
-		if len(holders.Serving)+len(holders.Former)+len(holders.Suspended) > 0 {
+		if len(holders.Serving)+len(holders.Former)+len(holders.Suspended)+len(holders.Retained) > 0 {
 			next[a.Address] = holders
 		}
 	}
@@ -134,8 +148,11 @@ func (h Holders) next() (first time.Time) {
 
 // Unwatched returns the nodes that are draining connections but are not gossip members, each with
 // the IP to ping. The IP is invalid if the Node has none. A node keeps serving its connections
-// without an announcer, whether the announcer has stopped or crashed.
+// without an announcer, whether the announcer has stopped or crashed. An unplugged node pings none.
 func (h History) Unwatched(s plan.Snapshot) map[string]netip.Addr {
+	if isUnplugged(s) {
+		return nil
+	}
 	members, out := memberNames(s), map[string]netip.Addr{}
 	for _, holders := range h {
 		for node := range holders.Former {

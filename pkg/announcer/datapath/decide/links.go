@@ -24,6 +24,24 @@ func inSubnet(l plan.Link, a netip.Addr) bool {
 	return slices.ContainsFunc(l.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
+// isUnplugged reports whether the interface of the Node's IP is down or recovering, and no other
+// interface in that subnet is up.
+func isUnplugged(s plan.Snapshot) bool {
+	own := pingAddress(s, s.Node)
+	for _, l := range s.Links {
+		if l.NodeIP && l.Address.IsValid() { // the Node may list an ExternalIP first
+			own = l.Address
+		}
+	}
+	inLAN := func(l plan.Link) bool { return inSubnet(l, own) }
+	return slices.ContainsFunc(s.Links, inLAN) && !slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.Up && inLAN(l) })
+}
+
+// reachesClients reports whether an interface with a carrier leads to clients of v.Address.
+func reachesClients(s plan.Snapshot, v *plan.Verdict) bool {
+	return slices.ContainsFunc(s.Links, func(l plan.Link) bool { return l.HasCarrier() && leadsToClients(l, v, s.Config) })
+}
+
 // relayLinks returns the interface that receives packets relayed by other nodes to own, this node's
 // IPv4 address. It also returns an interface in another network that leads to IPv4 clients of an IP
 // with connection draining. Either name is empty if there is none.

@@ -30,6 +30,16 @@ func difference(a, b []string) iter.Seq[string] {
 	}
 }
 
+// withNodes returns the sorted union of the sorted list nodes and more. It does not modify nodes.
+func withNodes(nodes []string, more iter.Seq[string]) []string {
+	all := slices.AppendSeq(slices.Clip(nodes), more)
+	if len(all) == len(nodes) {
+		return nodes
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 // cacheLast wraps f, so that consecutive calls with the same slice compute the result only once.
 // With BGP, thousands of IPs share one slice of hundreds of nodes: see plan.Serving.
 func cacheLast[T any](f func(nodes []string) T) func(nodes []string) T {
