@@ -18,6 +18,8 @@ import (
 type group struct {
 	ci   []string // make check runs these
 	slow []string // the release check and the soak add these, which are slow or repeat a quicker test
+
+	withRules bool // the announcers install the nftables rules, as they do by default
 }
 
 // groups run side by side. CCM_E2E_GROUP names the one to run; without it all tests run in one lab.
@@ -49,6 +51,7 @@ var groups = map[string]group{
 		},
 	},
 	"machines": { // addresses stay on live nodes, and leave dead nodes
+		withRules: true,
 		ci: []string{
 			"TestAddressAnswersAfterEverythingWasOff",
 			"TestAddressesDoNotStayUnreachable",
@@ -207,6 +210,22 @@ func choose() error {
 		tests = append(tests, g.slow...)
 	}
 	return flag.Set("test.run", "^("+strings.Join(tests, "|")+")$")
+}
+
+// selectsOnlyTestsWithRules reports whether all tests that -run selects are in groups with the nftables
+// rules. So a test gets the same installation alone as in its group.
+func selectsOnlyTestsWithRules() (bool, error) {
+	topLevel, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	selects, err := regexp.Compile(topLevel)
+	if err != nil {
+		return false, fmt.Errorf("-run: %w", err)
+	}
+	for _, g := range groups {
+		if !g.withRules && slices.ContainsFunc(slices.Concat(g.ci, g.slow), selects.MatchString) {
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 // checkGroups checks that every test is listed exactly once, so that a new or renamed test is not

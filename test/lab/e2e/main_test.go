@@ -61,6 +61,10 @@ func run(m *testing.M) (code int, err error) {
 	if err := choose(); err != nil {
 		return 1, err
 	}
+	withRules, err := selectsOnlyTestsWithRules()
+	if err != nil {
+		return 1, err
+	}
 	ctx, cancel := context.WithCancel(context.Background()) // go test bounds all of it
 	defer cancel()
 	cluster, err = lab.Up(ctx, lab.Options{Name: strings.TrimSuffix("e2e-"+chosenGroup, "-"), Nodes: nodes, Out: os.Stderr})
@@ -68,7 +72,7 @@ func run(m *testing.M) (code int, err error) {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, cluster.Down()) }()
-	installed, err = product.Install(ctx, cluster, product.Options{Manifests: "bgp", WithoutRules: true, Config: document, CCMs: 2, Out: os.Stderr})
+	installed, err = product.Install(ctx, cluster, product.Options{Manifests: "bgp", WithoutRules: !withRules, Config: document, CCMs: 2, Out: os.Stderr})
 	if err != nil {
 		return 1, err
 	}
