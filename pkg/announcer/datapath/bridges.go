@@ -2,6 +2,7 @@ package datapath
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -26,16 +27,20 @@ var bridgeFilters = map[config.Family]struct {
 
 // filteringBridges returns the filtering bridges among the named interfaces, for each family that has any.
 func filteringBridges(names []string) (map[config.Family][]string, error) {
-	bridges, err := readBridges()
-	if err != nil {
-		return nil, err
-	}
+	readOnce := sync.OnceValues(readBridges)
 	out := map[config.Family][]string{}
 	for family, settings := range bridgeFilters {
-		forAll := sysctl(settings.sysctl) // negative without br_netfilter
+		forAll := sysctl(settings.sysctl)
+		if forAll < 0 { // without br_netfilter, the interfaces need not be read
+			continue
+		}
+		bridges, err := readOnce()
+		if err != nil {
+			return nil, err
+		}
 		for _, name := range names {
 			options, isBridge := bridges[name]
-			if isBridge && (forAll > 0 || forAll == 0 && slices.Equal(attribute(options, settings.option), []byte{1})) {
+			if isBridge && (forAll > 0 || slices.Equal(attribute(options, settings.option), []byte{1})) {
 				out[family] = append(out[family], name)
 			}
 		}
