@@ -303,15 +303,3 @@ func nodeAndPodIPs(names []string) (*netipx.IPSet, error) {
 	set, invalid := inside.IPSet()
 	return set, errors.Join(err, invalid)
 }
-
-// deleteUDPFlows deletes the conntrack entries of UDP flows that originate from the given pod IPs,
-// except flows to a Service.
-func deleteUDPFlows(pods map[netip.Addr]bool) error {
-	matches := func(f flow) bool {
-		source, destination := f.ends(nl.CTA_TUPLE_ORIG)
-		replySource, _ := f.ends(nl.CTA_TUPLE_REPLY)
-		translated := replySource != destination
-		return pods[source] && f.protocol() == unix.IPPROTO_UDP && !translated
-	}
-	return changeFlows(context.Background(), matches, conntrack.delete)
-}

@@ -3,7 +3,6 @@ package datapath
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"reflect"
@@ -49,6 +48,8 @@ type Kernel struct {
 	renewed time.Time                 // when all elements were last renewed
 	egress  map[netip.Addr]netip.Addr // by pod, the SNAT address of its existing UDP flows
 
+	portsDue map[netip.Addr]time.Time // by pod, when restorePorts is due
+
 	filters map[nft.Family]filterElements // from the last Set
 
 	installed map[nft.Family]*decide.Table // see noteInstalled
@@ -65,6 +66,7 @@ func NewKernel() *Kernel {
 		ip:               map[nft.Family]*table{},
 		arp:              newTable(nftables.TableFamilyARP),
 		egress:           map[netip.Addr]netip.Addr{},
+		portsDue:         map[netip.Addr]time.Time{},
 		filters:          map[nft.Family]filterElements{},
 		installed:        map[nft.Family]*decide.Table{},
 		maxReservedPorts: maxReservedPorts,
@@ -100,7 +102,7 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 	errs = append(errs, explain(k.arp.set(parts, elements, renew)))
 	k.written = errors.Join(errs...) == nil
 	if k.written {
-		errs = append(errs, k.router.sweep(routing), k.flushEgressFlows())
+		errs = append(errs, k.router.sweep(routing), k.flushEgressFlows(now))
 		if renew {
 			k.renewed = now
 		}
@@ -110,7 +112,7 @@ func (k *Kernel) Set(now time.Time, want decide.Table) error {
 
 // Maintain keeps the table of the last Set in effect, and is cheaper than Set. It must be called
 // every few seconds: it renews the set elements, restores rules and routes that another program has
-// deleted, and adapts to changed sysctls and interfaces.
+// deleted, adapts to changed sysctls and interfaces, and restores the ports of UDP flows with egress.
 func (k *Kernel) Maintain(now time.Time) error {
 	if k.want == nil {
 		return nil
@@ -119,14 +121,14 @@ func (k *Kernel) Maintain(now time.Time) error {
 		k.written = false // Set tries again below, and returns the error
 	}
 	intact := k.written && !slices.ContainsFunc(k.tables(), func(t *table) bool { return !t.Intact() })
-	if !intact || now.Sub(k.renewed) >= renewInterval || !maps.Equal(k.egress, k.want.Egress) || !reflect.DeepEqual(k.host, k.readHost()) {
+	if !intact || now.Sub(k.renewed) >= renewInterval || !reflect.DeepEqual(k.host, k.readHost()) {
 		return k.Set(now, *k.want)
 	}
 	if k.program.outdated() {
 		k.program.set(k.programConfig)
 	}
 	routing := policyOf(k.want, k.host)
-	return errors.Join(k.router.sweep(routing), routing.add())
+	return errors.Join(k.router.sweep(routing), routing.add(), k.flushEgressFlows(now))
 }
 
 // Limits describes the features that do not work on this host even though the last write succeeded.
@@ -204,24 +206,4 @@ func explain(err error) error {
 func joinDistinct(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	return errors.Join(slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })...)
-}
-
-// flushEgressFlows deletes the UDP conntrack entries of pods whose egress IP has changed. A flow
-// keeps its initial SNAT address, and a flow with keepalives never expires.
-func (k *Kernel) flushEgressFlows() error {
-	changed := map[netip.Addr]bool{}
-	for _, pods := range []map[netip.Addr]netip.Addr{k.egress, k.want.Egress} {
-		for pod := range pods {
-			if k.egress[pod] != k.want.Egress[pod] {
-				changed[pod] = true
-			}
-		}
-	}
-	if len(changed) > 0 {
-		if err := deleteUDPFlows(changed); err != nil {
-			return fmt.Errorf("end the UDP flows of pods with egress: %w", err)
-		}
-	}
-	k.egress = k.want.Egress
-	return nil
 }
