@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"syscall"
 	"time"
 
@@ -56,7 +57,7 @@ func (w *Watcher) checkProxy(ctx context.Context) bool {
 func (w *Watcher) probeProxy(ctx context.Context) probeResult {
 	client := &http.Client{Transport: &http.Transport{DialContext: w.o.Dial, DisableKeepAlives: true}, Timeout: proxyProbeTimeout}
 	w.mu.Lock()
-	hosts := append([]netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}, w.nodes.rows[w.o.Node].internal...)
+	hosts := proxyHosts(w.nodes.rows[w.o.Node].internal)
 	result := probeUnknown
 	if w.nodes.synced {
 		result = probeRefused
@@ -72,6 +73,17 @@ func (w *Watcher) probeProxy(ctx context.Context) probeResult {
 		}
 	}
 	return result
+}
+
+// proxyHosts returns the IPs at which kube-proxy may listen on a Node with the given InternalIPs. On
+// IPv6-first k3s and RKE2, it listens only on ::1. A host without IPv6 cannot connect there, and its
+// port would never count as refused.
+func proxyHosts(internal []netip.Addr) []netip.Addr {
+	hosts := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}
+	if slices.ContainsFunc(internal, netip.Addr.Is6) {
+		hosts = append(hosts, netip.IPv6Loopback())
+	}
+	return append(hosts, internal...)
 }
 
 // probeHealthz requests kube-proxy's /healthz at address and classifies the response. kube-proxy
