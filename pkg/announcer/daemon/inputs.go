@@ -24,6 +24,9 @@ func (s sources) Inputs() (selfstate.Inputs, error) {
 	if s.observeOnly {
 		f = dryRunInputs(f)
 	}
+	if s.cluster.CiliumHasNodePorts(f.Cluster) {
+		f.Proxy.Port = selfstate.OtherAnswered // whatever kube-proxy answers or has answered
+	}
 	f.NoSession = s.sessions.noSession.Load()
 	f.LostSessions = s.sessions.lostSessions()
 	f.Kubelets = s.probes.kubelets.exchange(f.Cluster.Links)

@@ -13,12 +13,13 @@ import (
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/datapath/tcx"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 )
 
 // A node with one of these interfaces needs the tcx program.
 const (
-	ciliumInterface = "cilium_host" // exists whether or not Cilium replaces kube-proxy
-	calicoInterface = "bpfin.cali"  // exists only in eBPF mode
+	ciliumInterface = serviceproxy.CiliumInterface
+	calicoInterface = "bpfin.cali" // exists only in eBPF mode
 )
 
 // hostInterfaces lists all interfaces and IPs of a node that needs the tcx program. A snapshot has only

@@ -30,6 +30,9 @@ const (
 	MaybeCilium Proxy = "Cilium or kube-proxy"
 )
 
+// CiliumInterface exists on each node that runs Cilium, whether or not Cilium replaces kube-proxy.
+const CiliumInterface = "cilium_host"
+
 // Evidence contains the observations from which Detect identifies the proxy. Fields that could not
 // be read are zero.
 type Evidence struct {
@@ -52,7 +55,7 @@ func Detect(e Evidence) Proxy {
 		return OVN
 	case e.CiliumReplacesKubeProxy:
 		return Cilium
-	case has("cilium_host") && !e.CiliumKeepsKubeProxy:
+	case has(CiliumInterface) && !e.CiliumKeepsKubeProxy:
 		return MaybeCilium
 	}
 	return kubeProxyModes[e.KubeProxyMode]
@@ -73,6 +76,7 @@ func OfLinks(links []plan.Link) Proxy {
 
 // CiliumReplacesKubeProxy reports whether a node that runs Cilium is taken to have no kube-proxy. An
 // announcer cannot read Cilium's configuration, so only an answer from kube-proxy shows that it has one.
+// The state is also empty if Cilium has taken over since: see kube.Source.CiliumHasNodePorts.
 func CiliumReplacesKubeProxy(kubeProxy plan.ProxyState) bool { return kubeProxy == "" }
 
 // OnNode identifies the service proxy from what an announcer knows: its node's interface names, and

@@ -46,10 +46,7 @@ func TestCiliumWithBridgesAndUntrackedClients(t *testing.T) {
 			expect.Must(t, err)
 		}
 		drains(t)
-		metrics, err := c.Get(t.Context(), "n1", fmt.Sprintf("http://127.0.0.1:%d/metrics", product.HTTPPort))
-		if err != nil || !strings.Contains(metrics, "announcer_traffic_counted 0") {
-			t.Errorf("n1 does not report that it counts no traffic: %v", err)
-		}
+		expect.Must(t, c.checkTrafficCounted(t.Context(), "n1", false))
 	})
 	t.Run("CiliumOnThePort", func(t *testing.T) {
 		c.filterBridges(t, false)
