@@ -43,6 +43,8 @@ type apiserver struct {
 	onGet   func(key string) error // called before the controller reads a Service
 	onPatch func(key string) error // called before a Service is patched
 	after   func(key string) error // called after a patch, to simulate a lost response
+
+	webhook func(ctx context.Context, key string) error // like onPatch, with the request's context
 }
 
 func newAPIServer(objects ...runtime.Object) *apiserver {
@@ -91,11 +93,20 @@ func (c serviceClient) Get(_ context.Context, name string, _ metav1.GetOptions) 
 	return c.s.get(key)
 }
 
-func (c serviceClient) Patch(_ context.Context, name string, kind types.PatchType, patch []byte, o metav1.PatchOptions, subresources ...string) (*v1.Service, error) {
+func (c serviceClient) Patch(ctx context.Context, name string, kind types.PatchType, patch []byte, o metav1.PatchOptions, subresources ...string) (*v1.Service, error) {
 	if !slices.Equal(subresources, []string{"status"}) || kind != types.StrategicMergePatchType || o.FieldManager != config.ControllerManager {
 		return nil, apierrors.NewBadRequest("only strategic merge patches of the status are expected here")
 	}
-	return c.s.patch(c.namespace+"/"+name, patch)
+	key := c.namespace + "/" + name
+	c.s.mu.Lock()
+	admit := c.s.webhook
+	c.s.mu.Unlock()
+	if admit != nil {
+		if err := admit(ctx, key); err != nil {
+			return nil, err
+		}
+	}
+	return c.s.patch(key, patch)
 }
 
 func (api *apiserver) list() *v1.ServiceList {

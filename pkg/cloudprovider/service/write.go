@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	v1 "k8s.io/api/core/v1"
@@ -19,7 +20,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-const writeTimeout = 10 * time.Second
+// maxWorkerWait is how long one write can occupy a worker. A slower write continues in the background,
+// because a webhook may hang for only some Services.
+const maxWorkerWait = 10 * time.Second
 
 // An outcome classifies the result of a status write.
 type outcome string
@@ -55,17 +58,28 @@ func outcomeOf(err error) outcome {
 	return unreachable
 }
 
-// writeAll is the worker loop that sends the patches from c.writes, until that channel is closed.
+// writeAll is the worker loop that sends the patches from c.writes, until that channel is closed and
+// the patches have finished.
 func (c *Controller) writeAll(ctx context.Context) {
+	var inFlight sync.WaitGroup
+	defer inFlight.Wait()
 	for w := range c.writes {
-		c.write(ctx, w)
-		c.queue.Done(balancer.KeyOf(w.svc))
+		finished := make(chan struct{})
+		inFlight.Go(func() {
+			defer close(finished)
+			c.write(ctx, w)
+			c.queue.Done(balancer.KeyOf(w.svc))
+		})
+		select {
+		case <-finished:
+		case <-time.After(maxWorkerWait):
+		}
 	}
 }
 
 // write sends one status patch, and requeues the Service if that fails.
 func (c *Controller) write(ctx context.Context, w write) {
-	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, config.StatusWriteTimeout)
 	defer cancel()
 	key := balancer.KeyOf(w.svc)
 	fresh, err := c.client.CoreV1().Services(w.svc.Namespace).Patch(ctx, w.svc.Name, types.StrategicMergePatchType,
@@ -119,7 +133,7 @@ func (c *Controller) reportWriteError(svc *v1.Service, o outcome, err error) {
 }
 
 // mayBeWebhook reports whether err is an internal error or a timeout, as when an admission webhook
-// is down. A hanging webhook times out after 10 s by default, which equals writeTimeout.
+// is down or hangs.
 func mayBeWebhook(err error) bool {
 	return apierrors.IsInternalError(err) || apierrors.IsTimeout(err) || errors.Is(err, context.DeadlineExceeded)
 }

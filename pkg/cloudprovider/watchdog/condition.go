@@ -84,7 +84,7 @@ func (w *Watchdog) writeCondition(ctx context.Context, svc *v1.Service) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, config.StatusWriteTimeout)
 	defer cancel()
 	_, err = w.o.Client.CoreV1().Services(svc.Namespace).Patch(ctx, svc.Name, types.StrategicMergePatchType, body,
 		metav1.PatchOptions{FieldManager: fieldManager}, "status")

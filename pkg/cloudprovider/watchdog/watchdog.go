@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	requestTimeout = 10 * time.Second // for a single request
-	watchTimeout   = 10 * time.Minute // after which the DaemonSet is listed again
+	listTimeout  = 10 * time.Second
+	watchTimeout = 10 * time.Minute // after which the DaemonSet is listed again
 
 	// Bounds of the delay before each relist, which doubles after each failure.
 	minRetryDelay = time.Second
@@ -116,7 +116,7 @@ func (w *Watchdog) observe(ctx context.Context) error {
 }
 
 func (w *Watchdog) list(ctx context.Context) (*appsv1.DaemonSetList, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	list, err := w.o.Client.AppsV1().DaemonSets(w.o.Namespace).List(ctx, w.listOptions())
 	if err != nil {

@@ -24,12 +24,9 @@ const (
 	// maxRefusalBackoff.
 	retryInterval     = 5 * time.Second
 	maxRefusalBackoff = 5 * time.Minute
-
-	// patchTimeout bounds one write.
-	patchTimeout = 10 * time.Second
 )
 
-// refusal is the backoff of a Service whose condition the API server has refused.
+// refusal is the backoff of a Service whose condition the API server has refused, or failed to write.
 type refusal struct {
 	until time.Time
 	times int
@@ -55,6 +52,9 @@ func (c *Conditions) Run(ctx context.Context) error {
 			if isRefusal(err) {
 				c.backOff(key, err)
 				err = nil
+			}
+			if apierrors.IsInternalError(err) || apierrors.IsTimeout(err) {
+				c.letOthersGoFirst(key)
 			}
 			c.logOutage(err, apiDown)
 			apiDown = err != nil
@@ -104,7 +104,7 @@ func (c *Conditions) write(ctx context.Context, key string) error {
 		c.forget(key, p)
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, config.StatusWriteTimeout)
 	defer cancel()
 	switch err := c.o.Write(ctx, key, was, p.want); {
 	case apierrors.IsNotFound(err): // the Service was deleted
@@ -156,6 +156,15 @@ func (c *Conditions) backOff(key string, err error) {
 	if times == 0 {
 		c.o.Log.Warn("API server refused the condition Announced, will retry with backoff", "service", key, "err", err)
 	}
+}
+
+// letOthersGoFirst delays the next write for Service key beyond the pause of all writes, because the
+// error may come from a webhook that selects only some Services. The delay does not grow, because the
+// error may also come from an outage of etcd.
+func (c *Conditions) letOthersGoFirst(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.refused[key] = refusal{time.Now().Add(2 * retryInterval), c.refused[key].times}
 }
 
 // recordWrite remembers a write. If the same condition was written before, another writer has

@@ -34,6 +34,8 @@ type fakeStore struct {
 	conditions map[string]Condition
 	writes     []string
 	at         []time.Time
+
+	webhook func(ctx context.Context, service string) error // if set, runs before each write
 }
 
 func (b *fakeStore) observed(service string) Condition {
@@ -42,7 +44,12 @@ func (b *fakeStore) observed(service string) Condition {
 	return b.conditions[service]
 }
 
-func (b *fakeStore) write(_ context.Context, service string, _, want Condition) error {
+func (b *fakeStore) write(ctx context.Context, service string, _, want Condition) error {
+	if b.webhook != nil {
+		if err := b.webhook(ctx, service); err != nil {
+			return err
+		}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.err != nil {
@@ -525,6 +532,50 @@ func TestRefusedConditionKeepsNoOtherWaiting(t *testing.T) {
 			if log := w.log.String(); strings.Count(log, "level=") != 1 || !strings.Contains(log, "service=web/s101") {
 				t.Errorf("logged:\n%s", log)
 			}
+		})
+	})
+}
+
+// The API server spends up to 34 s on webhooks that hang and are then ignored.
+func TestConditionOutlastsAHangingWebhook(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFakeStore()
+		b.webhook = func(ctx context.Context, _ string) error {
+			select {
+			case <-ctx.Done():
+			case <-time.After(34 * time.Second):
+			}
+			return ctx.Err()
+		}
+		withConditions(t, b, func(w *writer) {
+			s := testSnapshot(t)
+			s.Services = s.Services[:1]
+			w.passes(s)
+			time.Sleep(time.Minute)
+			w.wantWritten(t, "web/s101 True Layer2: announcing 192.0.2.101 from n1, eth0")
+		})
+	})
+}
+
+func TestFailingWebhookOfOneServiceKeepsNoOtherWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, repaired := newFakeStore(), time.Now().Add(time.Hour)
+		b.webhook = func(_ context.Context, service string) error {
+			if service == "web/s101" && time.Now().Before(repaired) {
+				return apierrors.NewInternalError(errors.New("failed calling webhook"))
+			}
+			return nil
+		}
+		withConditions(t, b, func(w *writer) {
+			s := testSnapshot(t)
+			s.Services = append(s.Services[:1], s.Services[0])
+			s.Services[1].Name = "selected-by-none"
+			w.passes(s)
+			time.Sleep(startupDelay + 2*retryInterval)
+			const announced = " True Layer2: announcing 192.0.2.101 from n1, eth0"
+			w.wantWritten(t, "web/selected-by-none"+announced)
+			time.Sleep(time.Until(repaired) + 2*retryInterval)
+			w.wantWritten(t, "web/s101"+announced)
 		})
 	})
 }
