@@ -14,14 +14,19 @@ type place struct {
 	source, path, separator string
 	line                    int // the key's line; 0 if unknown
 	depth                   int
+
+	owner        chartOwner
+	inValuesText bool // in a string that is read only because it may have Helm values
 }
 
 // below returns the position of p's child key, which is on the given line.
 func (p place) below(key string, line int) place {
+	p.owner = ownerNamed(key, p.owner)
 	if p.path != "" {
 		key = p.path + p.separator + key
 	}
-	return place{source: p.source, path: key, separator: ".", line: line, depth: p.depth}
+	p.path, p.separator, p.line = key, ".", line
+	return p
 }
 
 // inactiveKeys are skipped in the search for embedded configuration, because their content is not
@@ -33,6 +38,7 @@ var inactiveKeys = []string{"metadata", "status", "patches", "patchesStrategicMe
 // Application or HelmChart, and manifests in a ConfigMap or machine configuration. at is the
 // position of n.
 func (im *importer) searchMapping(at place, n *yaml.Node) bool {
+	at.owner = at.ownerIn(n)
 	found := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
@@ -62,11 +68,14 @@ func (im *importer) search(at place, n *yaml.Node) bool {
 		}
 	case n.Kind == yaml.ScalarNode && configPattern.MatchString(n.Value):
 		return im.searchText(at, n)
+	case n.Kind == yaml.ScalarNode && valuesPattern.MatchString(n.Value):
+		at.inValuesText = true
+		return im.searchText(at, n)
 	case n.Kind != yaml.MappingNode || isPlaceholder(n):
-	case isObject(n):
+	case isObject(n) && !at.mayBeOtherValues():
 		im.add(at.source, n, at.depth+1)
 		return true
-	case detectSchema(n) != "":
+	case at.hasValues(n):
 		im.addValues(at, n)
 		return true
 	case strings.HasPrefix(scalarUnder(n, "name"), "configInline"):
@@ -83,13 +92,19 @@ var hereDocument = regexp.MustCompile(`(?m)^[^#\n]*<<-? ?['"]?\w`)
 
 // searchText parses the string n as YAML, collects the load balancer configuration in it, and
 // reports whether it found any. Invalid YAML is an error and counts as found, except that a shell
-// script is reported as a loss.
+// script is reported as a loss, and that some Helm values are skipped.
 func (im *importer) searchText(at place, n *yaml.Node) bool {
 	t := text{source: at.source, path: at.path, yaml: n.Value, before: at.line - 1, inline: true}
 	if n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
 		t.before, t.inline = n.Line, false
 	}
 	roots, invalidYAML := im.documents(t)
+	if invalidYAML != nil && at.ignoresInvalidValues(n) {
+		if at.owner == supportedProduct {
+			im.noConfiguration(*invalidYAML)
+		}
+		return false
+	}
 	if invalidYAML != nil && hereDocument.MatchString(n.Value) {
 		im.lose(Remark{Source: at.source, Line: at.line, Path: at.path, Message: "a script writes load balancer configuration, and scripts are not read: if it has been applied, import from the cluster"})
 		return false

@@ -307,6 +307,10 @@ Values that had no effect are ignored: empty strings, empty lists and ` + "`fals
 YAML 1.1, with ` + "`yes`, `on`" + `, aliases and merge keys. A ` + "`*`" + ` matches keys that no other row lists.
 A repeated environment variable or flag has its last value.
 
+Helm values can be a file, or part of an object such as a HelmChart, an Application or a ConfigMap,
+also as a string. Values in a Secret are not read. Invalid YAML with pools or kube-vip's settings is
+an error.
+
 The load balancer resources of OpenELB, Calico and loxilb are not converted. Each is reported, with
 advice on how to replace it. With MetalLB's operator, import the speakers' DaemonSet too.
 `

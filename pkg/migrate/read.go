@@ -39,7 +39,7 @@ func (im *importer) readSource(s Source) {
 	case hint != "":
 		im.noConfiguration(Remark{Source: s.Name, Message: hint})
 		return
-	case invalidYAML != nil && configPattern.MatchString(t.yaml):
+	case invalidYAML != nil && (configPattern.MatchString(t.yaml) || kubeVIPPattern.MatchString(t.yaml)):
 		im.addError(*invalidYAML)
 	case invalidYAML != nil:
 		im.noConfiguration(*invalidYAML)
@@ -109,7 +109,7 @@ const importedAsApplied = "it contains load balancer configuration, which is imp
 // classify determines whether o is load balancer configuration, embeds some, or is unrelated, and
 // collects or reports it accordingly. depth is the current nesting level.
 func (im *importer) classify(o *object, depth int) {
-	at := place{source: o.source, path: o.path, separator: o.separator, depth: depth}
+	at := place{source: o.source, path: o.path, separator: o.separator, depth: depth, owner: ownerNamed(o.path, unknownOwner)}
 	if slices.Contains(gitOpsGroups, o.group) {
 		im.collectPatches(at.below("spec", 0), under(o.node, "spec"), false)
 	}
