@@ -1,7 +1,6 @@
 package templates
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -114,14 +113,7 @@ func TestClusterClassesEqualThePlainTemplates(t *testing.T) {
 		if topology.ClassRef.Name != class.Name {
 			t.Errorf("the cluster names the class %s, not %s", topology.ClassRef.Name, class.Name)
 		}
-		data := map[string]any{}
-		for _, v := range topology.Variables {
-			var value any
-			if err := json.Unmarshal(v.Value.Raw, &value); err != nil {
-				t.Fatal(err)
-			}
-			data[v.Name] = value
-		}
+		data := variablesOf(t, topology)
 		controlPlane := one[*controlplanev1.KubeadmControlPlaneTemplate](t, all)
 		if name := class.Spec.ControlPlane.TemplateRef.Name; name != controlPlane.Name {
 			t.Errorf("the class names the template %s, not %s", name, controlPlane.Name)

@@ -77,6 +77,7 @@ func (g *generator) functions() template.FuncMap {
 		"classVariables": classVariables.Replace,
 		"helmVariables":  helmVariables.Replace,
 		"roles":          func() []string { return []string{"control-plane", "worker"} },
+		"hostSelector":   func(role string) hostSelector { return hostSelectors[role] },
 		"metadata":       func(name string) string { return "metadata:\n  name: " + name + "\n  namespace: ${NAMESPACE}" },
 		"indent": func(columns int, text string) string { // all lines but the first
 			return lineWithText.ReplaceAllString(text, "\n"+strings.Repeat(" ", columns)+"$1")

@@ -54,6 +54,9 @@ type (
 						DiskFormat   string `json:"diskFormat"` // v1beta2
 						Format       string `json:"format"`     // v1beta1
 					} `json:"image"`
+					HostSelector *struct {
+						MatchLabels map[string]string `json:"matchLabels"`
+					} `json:"hostSelector"`
 				} `json:"spec"`
 			} `json:"template"`
 		} `json:"spec"`

@@ -34,6 +34,17 @@ func TestClassWithAnotherRegistryEditsNoTemplate(t *testing.T) {
 	})
 }
 
+// Metal3MachineTemplates are immutable.
+func TestUpgradeEditsNoMachineTemplate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads Git's history, which make update must not need: make check runs it")
+	}
+	previous := filepath.Join(history.Extract(t, history.PreviousRelease), "manifests")
+	eachFlavour(t, "cluster", func(t *testing.T, _ flavour, path string) {
+		wantNoEditedTemplate(t, fill(t, filepath.Join(previous, path)), objects(t, path))
+	})
+}
+
 // wantNoEditedTemplate checks that applying the objects in after changes no template in before.
 func wantNoEditedTemplate(t *testing.T, before, after []string) {
 	t.Helper()
@@ -55,10 +66,23 @@ func templateSpecs(t *testing.T, objects []string) map[string]any {
 			t.Fatal(err)
 		}
 		if strings.HasSuffix(read.Kind, "Template") {
-			specs[read.Kind+" "+read.Metadata.Name] = read.Spec
+			specs[read.Kind+" "+read.Metadata.Name] = withoutNulls(read.Spec)
 		}
 	}
 	return specs
+}
+
+// withoutNulls removes the null fields from object at any depth, as the API server does.
+func withoutNulls(object map[string]any) map[string]any {
+	for key, value := range object {
+		switch value := value.(type) {
+		case nil:
+			delete(object, key)
+		case map[string]any:
+			withoutNulls(value)
+		}
+	}
+	return object
 }
 
 // A reader who pastes the README's upgrade must not apply a template that the cluster does not use.

@@ -12,6 +12,10 @@ type variable struct {
 	meaning        string
 }
 
+// empty is the default of an optional variable. clusterctl requires a variable whose default has no
+// character.
+const empty = " "
+
 var variables = []variable{
 	{"CLUSTER_NAME", "", "all", "The cluster's name"},
 	{"NAMESPACE", "", "all", "Its namespace in the management cluster; with Metal3, the hosts' namespace"},
@@ -37,6 +41,8 @@ var variables = []variable{
 	{"IMAGE_URL", "", "Metal3", "A disk image with cloud-init, kubeadm and a container runtime"},
 	{"IMAGE_CHECKSUM", "${IMAGE_URL}.sha256sum", "Metal3", "The image's SHA-256 sum, or a URL that serves it"},
 	{"IMAGE_FORMAT", "raw", "Metal3", "Or `qcow2`"},
+	{"CONTROL_PLANE_HOST_SELECTOR", empty, "Metal3 `v1beta2`", "The [hosts](#choose-the-hosts) for the control plane"},
+	{"WORKER_HOST_SELECTOR", empty, "Metal3 `v1beta2`", "The hosts for the workers"},
 	{"MANAGEMENT_SERVER", "", "Metal3", "The management cluster's URL, as the machines reach it"},
 	{"MANAGEMENT_CA", "", "Metal3", "Its CA certificate, in base64"},
 	{"MANAGEMENT_TOKEN", "", "Metal3", "A token that may read the hosts"},
@@ -51,6 +57,17 @@ var variables = []variable{
 	{"NODE_NAME", "", "fragments", "A cloud-init expression for the Node's name"},
 	{"NODE_IP", "", "fragments", "A cloud-init expression for the Node's IP"},
 	{"CHART_REPOSITORY", "", "Helm", "Where you pushed the chart, without its name: `oci://REGISTRY/charts`"},
+}
+
+// A hostSelector names the variables that select Metal3's hosts for one role.
+type hostSelector struct {
+	Value    string // clusterctl's variable
+	Variable string // the ClusterClass's variable
+}
+
+var hostSelectors = map[string]hostSelector{
+	"control-plane": {"${CONTROL_PLANE_HOST_SELECTOR}", "controlPlaneHostSelector"},
+	"worker":        {"${WORKER_HOST_SELECTOR}", "workerHostSelector"},
 }
 
 // withDefaults rewrites each ${NAME} that has a default to ${NAME:=default}. clusterctl needs the
@@ -70,9 +87,12 @@ func variableTable() string {
 	var b strings.Builder
 	b.WriteString("| Variable | For | Default | Meaning |\n|---|---|---|---|\n")
 	for _, v := range variables {
-		fallback := "required"
-		if v.fallback != "" {
-			fallback = "`" + v.fallback + "`"
+		fallback := "`" + v.fallback + "`"
+		switch v.fallback {
+		case "":
+			fallback = "required"
+		case empty:
+			fallback = "none"
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", v.name, v.usedBy, fallback, v.meaning)
 	}

@@ -25,6 +25,10 @@ spec:
     - {name: controlPlaneEndpoint, value: "${CONTROL_PLANE_ENDPOINT}"}
     - name: image
       value: {url: "${IMAGE_URL}", checksum: "${IMAGE_CHECKSUM:=${IMAGE_URL}.sha256sum}", checksumType: sha256, diskFormat: "${IMAGE_FORMAT:=raw}"}
+    - name: controlPlaneHostSelector
+      value: {${CONTROL_PLANE_HOST_SELECTOR:= }}
+    - name: workerHostSelector
+      value: {${WORKER_HOST_SELECTOR:= }}
 ---
 apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
 kind: Metal3DataTemplate

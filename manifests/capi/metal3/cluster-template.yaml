@@ -173,6 +173,9 @@ spec:
     spec:
       dataTemplate: {name: "${CLUSTER_NAME}-control-plane"}
       image: {url: "${IMAGE_URL}", checksum: "${IMAGE_CHECKSUM:=${IMAGE_URL}.sha256sum}", checksumType: sha256, diskFormat: "${IMAGE_FORMAT:=raw}"}
+      # Without a selector this is null, which leaves an existing template unchanged.
+      hostSelector:
+        ${CONTROL_PLANE_HOST_SELECTOR:= }
 ---
 apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
 kind: Metal3MachineTemplate
@@ -184,6 +187,9 @@ spec:
     spec:
       dataTemplate: {name: "${CLUSTER_NAME}-worker"}
       image: {url: "${IMAGE_URL}", checksum: "${IMAGE_CHECKSUM:=${IMAGE_URL}.sha256sum}", checksumType: sha256, diskFormat: "${IMAGE_FORMAT:=raw}"}
+      # Without a selector this is null, which leaves an existing template unchanged.
+      hostSelector:
+        ${WORKER_HOST_SELECTOR:= }
 ---
 apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
 kind: Metal3DataTemplate

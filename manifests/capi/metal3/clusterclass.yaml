@@ -48,6 +48,40 @@ spec:
           checksum: {type: string}
           checksumType: {type: string}
           diskFormat: {type: string}
+  - name: controlPlaneHostSelector
+    required: false
+    schema:
+      openAPIV3Schema:
+        type: object
+        description: The labels of the BareMetalHosts for control-plane machines.
+        properties:
+          matchLabels: {type: object, additionalProperties: {type: string}}
+          matchExpressions:
+            type: array
+            items:
+              type: object
+              required: [key, operator]
+              properties:
+                key: {type: string}
+                operator: {type: string}
+                values: {type: array, items: {type: string}}
+  - name: workerHostSelector
+    required: false
+    schema:
+      openAPIV3Schema:
+        type: object
+        description: The labels of the BareMetalHosts for worker machines.
+        properties:
+          matchLabels: {type: object, additionalProperties: {type: string}}
+          matchExpressions:
+            type: array
+            items:
+              type: object
+              required: [key, operator]
+              properties:
+                key: {type: string}
+                operator: {type: string}
+                values: {type: array, items: {type: string}}
   patches:
   - name: endpoint
     definitions:
@@ -193,6 +227,24 @@ spec:
         path: /spec/template/spec/dataTemplate
         valueFrom:
           template: 'name: "{{ .builtin.cluster.name }}-worker"'
+  - name: control-plane-host-selector
+    enabledIf: '{{ if .controlPlaneHostSelector }}true{{ end }}'
+    definitions:
+    - selector:
+        apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
+        kind: Metal3MachineTemplate
+        matchResources: {controlPlane: true}
+      jsonPatches:
+      - {op: add, path: /spec/template/spec/hostSelector, valueFrom: {variable: controlPlaneHostSelector}}
+  - name: worker-host-selector
+    enabledIf: '{{ if .workerHostSelector }}true{{ end }}'
+    definitions:
+    - selector:
+        apiVersion: infrastructure.cluster.x-k8s.io/v1beta2
+        kind: Metal3MachineTemplate
+        matchResources: {machineDeploymentClass: {names: [worker]}}
+      jsonPatches:
+      - {op: add, path: /spec/template/spec/hostSelector, valueFrom: {variable: workerHostSelector}}
 ---
 # This kind is immutable, so each release creates its own template.
 apiVersion: controlplane.cluster.x-k8s.io/v1beta2

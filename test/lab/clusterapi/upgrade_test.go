@@ -54,6 +54,19 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 		})
 	}
 
+	t.Run("host selectors", func(t *testing.T) {
+		o := newOwner(t, m, "selectors")
+		o.create(t, m.root, classFile, classTemplate)
+		const printSelectors = `for of in 'kubeadmcontrolplane machineTemplate' 'machinedeployment template'; do
+			set -- $of
+			name=$(kubectl get $1 -n $NAMESPACE -o "jsonpath={.items[0].spec.$2.spec.infrastructureRef.name}")
+			kubectl get metal3machinetemplate $name -n $NAMESPACE -o 'jsonpath=[{.spec.template.spec.hostSelector}]'
+		done`
+		o.waitFor(t, printSelectors, "[][]")
+		o.enter(t, "export CONTROL_PLANE_MACHINE_COUNT=1\n"+o.block(t, "WORKER_HOST_SELECTOR=")+"\napply "+classTemplate)
+		o.waitFor(t, printSelectors, `[{"matchLabels":{"role":"control-plane"}}][{"matchLabels":{"role":"worker"}}]`)
+	})
+
 	t.Run("health check, another registry and rollback", func(t *testing.T) {
 		o := newOwner(t, m, "rollback")
 		o.create(t, previous, classFile, classTemplate)
@@ -120,6 +133,9 @@ var (
 	topLevelKey   = regexp.MustCompile(`^[-+ ](\w+):`)
 	changedLine   = regexp.MustCompile(`^[-+] `)
 	allowedChange = regexp.MustCompile(`image: "\S+/announcer:|name: ccm-baremetal-metal3-v\d`)
+
+	// addedSelectors matches a run of added lines that has the class's variables or patches for host selectors.
+	addedSelectors = regexp.MustCompile(`(?m)(?:^\+.*\n)*^\+ +(?:- )?name: (?:workerHostSelector|worker-host-selector)\n(?:^\+.*\n)*`)
 )
 
 // reasonsToStop runs the commands in prepare and then the README's preview. It returns the changed
@@ -131,7 +147,7 @@ func (o owner) reasonsToStop(t *testing.T, prepare string) (reasons []string) {
 		t.Errorf("the preview lacks the new image:\n%s", diff)
 	}
 	var object, section string
-	for line := range strings.Lines(diff) {
+	for line := range strings.Lines(addedSelectors.ReplaceAllString(diff+"\n", "")) {
 		if strings.HasPrefix(line, "diff ") {
 			object = line
 		}
