@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/expect"
 	"github.com/ccm-baremetal/ccm-baremetal/test/lab/manual"
@@ -60,6 +61,28 @@ func TestMetal3SecretIsReplacedOnlyByAWorkingOne(t *testing.T) {
 	if !strings.Contains(rights, "baremetalhosts.metal3.io") || strings.Contains(rights, "secrets") {
 		t.Errorf("the Secret's account may:\n%s", rights)
 	}
+
+	editServer := func(edit func(*clientcmdapi.Cluster)) {
+		edited := contexts.DeepCopy()
+		edit(edited.Clusters["management"])
+		expect.Must(t, clientcmd.WriteToFile(*edited, kubeconfig))
+	}
+	storedServer := func() *clientcmdapi.Cluster {
+		config, err := clientcmd.Load(read().Data["value"])
+		expect.Must(t, err)
+		return config.Clusters["management"]
+	}
+	editServer(func(c *clientcmdapi.Cluster) { c.CertificateAuthorityData, c.InsecureSkipTLSVerify = nil, true })
+	term.Enter(t, root, blocks[0])
+	if !storedServer().InsecureSkipTLSVerify {
+		t.Error("the Secret lacks insecure-skip-tls-verify")
+	}
+	editServer(func(c *clientcmdapi.Cluster) { c.TLSServerName = "kubernetes" })
+	term.Enter(t, root, blocks[0])
+	if got := storedServer(); got.TLSServerName != "kubernetes" || got.InsecureSkipTLSVerify {
+		t.Errorf("the Secret has the server name %q, and skips verification: %t", got.TLSServerName, got.InsecureSkipTLSVerify)
+	}
+	renewed = read()
 
 	expect.Must(t, management.Stop())
 	fails()
