@@ -28,6 +28,14 @@ var released = map[string]string{
 	"delete-nodes.yaml":          "delete-nodes",
 }
 
+// copied maps the other files of a release to their paths below manifests. write-secret looks for
+// management-rbac.yaml beside itself.
+var copied = map[string]string{
+	"alerts.yaml":          "monitoring/alerts.yaml",
+	"write-secret":         "metal3/write-secret",
+	"management-rbac.yaml": "capi/management/rbac.yaml",
+}
+
 // A release is the registry and tag of the images. The zero value keeps the image names in the
 // manifests.
 type release struct {
@@ -51,6 +59,11 @@ func (r release) write(manifests, dir string) error {
 			return err
 		}
 	}
+	for name, source := range copied {
+		if err := copyFile(filepath.Join(manifests, source), filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
 	if r.registry == "" {
 		return nil // the version may not be SemVer, and manifests/chart works as it is
 	}
@@ -58,6 +71,19 @@ func (r release) write(manifests, dir string) error {
 		return fmt.Errorf("pack the chart: %w", err)
 	}
 	return nil
+}
+
+// copyFile copies a file with its permissions.
+func copyFile(from, to string) error {
+	info, err := os.Stat(from)
+	if err != nil {
+		return err
+	}
+	text, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(to, text, info.Mode().Perm())
 }
 
 var imageLine = regexp.MustCompile(`(?m)^[ -]*image: (\S+)$`)
