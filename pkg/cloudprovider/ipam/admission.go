@@ -53,12 +53,13 @@ func (a *Allocator) checkRequest(s *service, p *pool) *refusal {
 
 // needsRequestToShare reports whether the Service's sharing key is not enough to join addr, which
 // lies in seg. Sharing keys are cluster-wide, so another team may have chosen the same key. That does
-// harm in a pool without autoAssign, such as a public one. It also does with the policy Local, because
-// the same selector matches other pods in another namespace, and one node may not have both.
+// harm in a pool without autoAssign, and where it would make a private Service public. It also does with
+// the policy Local, because the same selector matches other pods in another namespace, and one node may
+// not have both.
 func (s *search) needsRequestToShare(r result, seg *segment, addr netip.Addr) bool {
 	p := seg.pool
 	isNewAndLocal := s.s.sharing.selector != "" && s.s.hasNoAddress()
-	if p.AutoAssign && !isNewAndLocal {
+	if p.AutoAssign && !isNewAndLocal && !s.wouldBecomePublic(r, p) {
 		return false
 	}
 	if slices.Contains(s.s.request().pools, p.Name) || s.namespaceHas(addr) || s.justHad(addr) {

@@ -193,6 +193,7 @@ func (l *randomWalk) mayHaveGained(key Key, addr netip.Addr, before []netip.Addr
 		s.sourcePools, s.mayReturn = sourcePools, true
 		s.follows = slices.Contains(l.poolsBeside(o.spec, familyOf(addr), beside, leads), l.pool(addr))
 		s.followsRequest = l.hasFollowed(key, addr, before)
+		s.getsPublic = slices.ContainsFunc(beside, func(other netip.Addr) bool { return other != addr && isPublic(l.pool(other)) })
 		s.first = !slices.ContainsFunc(l.others(key, addr), func(other Request) bool { return slices.Contains(had[other.Key], addr) })
 		// After a cluster-wide change, or a restart that ends a hold, the Service that it joined may have left
 		// already.

@@ -45,6 +45,13 @@ func (m *model) isSelectedAsPrivate(r Request) bool {
 	return false
 }
 
+// wouldBecomePublic reports whether an address of p would be the first public address of a Service for which
+// a private pool comes first.
+func (m *model) wouldBecomePublic(r Request, p *config.Pool, s standing) bool {
+	isPublicAlready := s.getsPublic || slices.ContainsFunc(s.sourcePools, func(from source) bool { return isPublic(m.named(from.pool)) })
+	return isOpen(p) && isPublic(p) && !isPublicAlready && m.isSelectedAsPrivate(r)
+}
+
 // poolsWith returns the pools of addresses, and of the addresses that r requests or has reserved.
 func (m *model) poolsWith(r Request, addresses []netip.Addr) (out []*config.Pool) {
 	for _, from := range m.poolsOf(r.Key, addresses) {

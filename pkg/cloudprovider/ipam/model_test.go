@@ -196,6 +196,7 @@ type standing struct {
 	sourcePools []source // the pools from which its current addresses came
 	follows     bool     // it has or requests the other family in the address's pool
 	first       bool     // the others may have joined after it
+	getsPublic  bool     // it gets another address from a public pool at the same time
 
 	followsRequest bool // a changed request has just moved the other family into the address's pool
 	mayReturn      bool // any address counts that may be a former one
@@ -236,7 +237,8 @@ func (m *model) grantable(r Request, addr netip.Addr, s standing) bool {
 	}
 	keySuffices := s.joining && (s.inNamespace || inPool || m.getsBack(r.Key, addr))
 	isNewAndLocal := r.Local && r.Selector != "" && len(s.sourcePools) == 0
-	automatic := p.AutoAssign && (!isNewAndLocal || !s.joining || s.first)
+	keyMayNotSuffice := isNewAndLocal || m.wouldBecomePublic(r, p, s)
+	automatic := p.AutoAssign && (!keyMayNotSuffice || !s.joining || s.first)
 	return (automatic || keySuffices || s.followsRequest || s.follows && leads(p)) && m.forNamespace(p, r.Namespace) && p.ServiceSelector.Matches(r.Labels)
 }
 

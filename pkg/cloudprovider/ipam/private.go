@@ -44,9 +44,7 @@ func (s *search) confiningPool(r result) *pool {
 		return nil
 	}
 	own := s.poolsOfOwnAddresses(r)
-	isFromPublicPool := func(addr netip.Addr) bool { return s.byName[s.sourcePool(addr)].isPublic() }
-	hasPublicAddress := slices.ContainsFunc(s.s.assigned, isFromPublicPool) || slices.ContainsFunc(s.s.dropped, isFromPublicPool)
-	if hasPublicAddress || slices.ContainsFunc(own, (*pool).isPublic) {
+	if s.hasPublicAddress() || slices.ContainsFunc(own, (*pool).isPublic) {
 		return nil
 	}
 	own = append(own, s.leadingPrivatePool())
@@ -54,6 +52,24 @@ func (s *search) confiningPool(r result) *pool {
 		return own[i]
 	}
 	return nil
+}
+
+// wouldBecomePublic reports whether p is an open public pool, a private pool precedes all public pools for
+// the Service, and the Service neither has a public address nor gets a new one in r.
+func (s *search) wouldBecomePublic(r result, p *pool) bool {
+	if !p.isOpenAndPublic() || s.hasPublicAddress() {
+		return false
+	}
+	// A previous address does not count, or a recreated Service would get back only its first family.
+	isNewAndPublic := func(addr netip.Addr) bool { return s.poolOf(addr).isPublic() && !s.justHad(addr) }
+	return !slices.ContainsFunc(r.found[:], isNewAndPublic) && s.leadingPrivatePool() != nil
+}
+
+// hasPublicAddress reports whether the Service has an address from a public pool, even one that is being
+// replaced.
+func (s *search) hasPublicAddress() bool {
+	isFromPublicPool := func(addr netip.Addr) bool { return s.byName[s.sourcePool(addr)].isPublic() }
+	return slices.ContainsFunc(s.s.assigned, isFromPublicPool) || slices.ContainsFunc(s.s.dropped, isFromPublicPool)
 }
 
 // poolsOfOwnAddresses returns the pool of each address that the Service requests, keeps or has reserved,
