@@ -14,15 +14,6 @@ import (
 
 const selectsNoNode = "advertisements: [{name: a, nodeSelector: rack=none, layer2: {}}]\n"
 
-func loaded(t *testing.T, document string) config.Config {
-	t.Helper()
-	c, err := config.Load([]byte(document))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
 func controlPlaneNode() v1.Node {
 	return v1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{config.LabelExclude: ""}}}
 }

@@ -11,9 +11,6 @@ import (
 	"slices"
 	"testing"
 
-	v1 "k8s.io/api/core/v1"
-
-	"github.com/ccm-baremetal/ccm-baremetal/internal/lbrequest"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cloudprovider/ipam"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/history"
@@ -27,7 +24,9 @@ var clusters = flag.Int("clusters", 2000, "number of random clusters to compare 
 var changedRules = []struct {
 	name     string
 	explains func(difference) bool
-}{}
+}{
+	{"another namespace's sharing key makes no private Service public", difference.staysPrivateDespiteKey},
+}
 
 // Both releases run the same scripts on random clusters, whose Services either release has placed.
 func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
@@ -37,15 +36,9 @@ func TestAllocationDiffersFromThePreviousReleaseOnlyByItsRules(t *testing.T) {
 	counts, total := map[string]int{}, 0
 	for seed := range uint64(*clusters) {
 		random := newRandomCluster(seed)
-		cluster := replayCluster{Config: poolsDocument(random.pools), Certificate: random.certificate, Listed: random.listed}
-		var creation []replayStep
-		for _, s := range random.services {
-			creation = append(creation, replayStep{Create: &s})
-		}
-		place := []func(replayJob) [][]replayService{previous, current}[seed%2]
-		cluster.Services = place(replayJob{cluster, [][]replayStep{creation}})[0]
+		cluster := random.placedBy([]func(replayJob) [][]replayService{previous, current}[seed%2])
 
-		job, scripts := replayJob{Cluster: cluster}, append(random.scripts(), random.undoneRequests(cluster.Services)...)
+		job, scripts := replayJob{Cluster: cluster}, random.scripts(cluster.Services)
 		configs := map[string]config.Config{}
 		for _, s := range scripts {
 			job.Scripts = append(job.Scripts, s.steps)
@@ -86,6 +79,11 @@ func startPreviousRelease(t *testing.T) func(replayJob) [][]replayService {
 		}
 	}
 	dir := filepath.Join(history.Extract(t, history.PreviousRelease), "pkg/cloudprovider/balancer")
+	tests, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	must(err)
+	for _, file := range tests {
+		must(os.Remove(file))
+	}
 	source, err := os.ReadFile("replay_test.go")
 	must(err)
 	must(os.WriteFile(filepath.Join(dir, "replay_test.go"), source, 0o644))
@@ -184,7 +182,7 @@ func (c comparison) check(counts map[string]int) string {
 		}
 	}
 	for len(unexplained) > 0 {
-		i := slices.IndexFunc(unexplained, func(d difference) bool { return d.differsIn(affected) || d.followsManualPoolFor(affected) })
+		i := slices.IndexFunc(unexplained, func(d difference) bool { return d.differsIn(affected) })
 		if i < 0 {
 			return fmt.Sprintf("no rule explains the difference of %s", unexplained[0].svc.key())
 		}
@@ -218,15 +216,6 @@ func (d difference) differsIn(pools map[string]bool) bool {
 	return slices.ContainsFunc(slices.Concat(d.gained, d.lost), func(a netip.Addr) bool { return pools[d.pool(a).Name] })
 }
 
-// followsManualPoolFor reports whether a dual-stack Service differs only in pools without autoAssign, and
-// one of pools has autoAssign. Such a pool gives the other family only if an automatic pool has room.
-func (d difference) followsManualPoolFor(pools map[string]bool) bool {
-	isAutomatic := func(a netip.Addr) bool { return d.pool(a).AutoAssign }
-	mayFollow := len(d.svc.Families) == 2 && d.svc.Annotations[lbrequest.AnnotationPool] == ""
-	return mayFollow && !slices.ContainsFunc(slices.Concat(d.gained, d.lost), isAutomatic) &&
-		slices.ContainsFunc(d.config.Pools, func(p config.Pool) bool { return p.AutoAssign && pools[p.Name] })
-}
-
 func (d difference) breaksPrinciple() string {
 	added, dropped := except(d.svc.IPs, d.had), except(d.had, d.svc.IPs)
 	switch {
@@ -234,16 +223,10 @@ func (d difference) breaksPrinciple() string {
 		return "gains an IP by the upgrade"
 	case d.script.name != "renumber" && !d.isCreated() && !d.isEdited() && len(dropped) > 0:
 		return "loses an IP although it was left alone"
-	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped) && !d.waitsForOtherFamily():
+	case d.isRecreatedAtOnce() && len(except(dropped, d.lost)) < len(dropped):
 		return "does not get back an IP that the previous release gives back"
 	}
 	return ""
-}
-
-// waitsForOtherFamily reports whether a Service that requires both families gets none, and the previous
-// release gives it back only one. A rule must still explain why it gets no new IP of the other family.
-func (d difference) waitsForOtherFamily() bool {
-	return d.svc.Policy == v1.IPFamilyPolicyRequireDualStack && len(d.svc.IPs) == 0 && len(except(d.had, d.lost)) > 0
 }
 
 func (d difference) isCreated() bool {

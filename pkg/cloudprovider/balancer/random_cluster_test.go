@@ -26,6 +26,7 @@ type randomPool struct {
 	number, size int
 	v4, v6       bool
 	public       bool
+	priority     int
 	keys         string // the other keys, in YAML's flow style
 	reservedFor  string // the Service that gets its first address
 }
@@ -34,7 +35,7 @@ func (p randomPool) name() string { return fmt.Sprint("p", p.number) }
 
 // addresses returns the nth address of each of the pool's families.
 func (p randomPool) addresses(n int) (out []string) {
-	if p.v4 && p.public {
+	if p.isPublic() {
 		out = append(out, fmt.Sprintf("198.18.%d.%d", p.number, n))
 	} else if p.v4 {
 		out = append(out, fmt.Sprintf("10.0.%d.%d", p.number, n))
@@ -44,6 +45,18 @@ func (p randomPool) addresses(n int) (out []string) {
 	}
 	return out
 }
+
+// contains reports whether a is one of the pool's addresses.
+func (p randomPool) contains(a netip.Addr) bool {
+	for n := range p.size {
+		if slices.Contains(p.addresses(n+1), a.String()) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p randomPool) isPublic() bool { return p.v4 && p.public }
 
 func poolsDocument(pools []randomPool) string {
 	text := "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\npools:\n"
@@ -55,7 +68,7 @@ func poolsDocument(pools []randomPool) string {
 		if p.reservedFor != "" {
 			p.keys += fmt.Sprintf(", reservations: [{service: %s, addresses: [%q]}]", p.reservedFor, p.addresses(1)[0])
 		}
-		text += fmt.Sprintf("- {name: %s, addresses: [%s]%s}\n", p.name(), strings.Join(ranges, ", "), p.keys)
+		text += fmt.Sprintf("- {name: %s, addresses: [%s], priority: %d%s}\n", p.name(), strings.Join(ranges, ", "), p.priority, p.keys)
 	}
 	return text
 }
@@ -110,8 +123,9 @@ func (c *randomCluster) pool(number int) randomPool {
 	p.public = c.chance(70)
 	if number > 1 {
 		p.public = c.chance(30)
-		p.keys = oneOf(c, "", ", autoAssign: false", ", autoAssign: false", ", namespaces: [shop]", ", namespaces: [shop], priority: 10",
-			", namespaces: [blog], autoAssign: false", ", serviceSelector: tier=edge, priority: 5")
+		p.keys = oneOf(c, "", ", autoAssign: false", ", autoAssign: false", ", namespaces: [shop]", ", namespaces: [shop]",
+			", namespaces: [blog], autoAssign: false", ", serviceSelector: tier=edge")
+		p.priority = oneOf(c, 0, 0, 5, 10)
 	}
 	if c.chance(15) {
 		p.keys += fmt.Sprint(", maxPerNamespace: ", 1+c.IntN(3))
@@ -155,27 +169,15 @@ func (c *randomCluster) service(number int) replayService {
 	return s
 }
 
-// renumbering returns the manual's steps that move the Services of a random pool to a new one.
-func (c *randomCluster) renumbering() []replayStep {
-	pools := slices.Clone(c.pools)
-	i := c.IntN(len(pools))
-	old, successor := pools[i], pools[i]
-	successor.number = 9
-	pools = append(pools, successor)
-
-	pools[i].keys = old.keys + ", state: draining"
-	steps := []replayStep{{Config: poolsDocument(pools)}}
+// placedBy returns the cluster after run, a release's allocator, has created its Services.
+func (c *randomCluster) placedBy(run func(replayJob) [][]replayService) replayCluster {
+	cluster := replayCluster{Config: poolsDocument(c.pools), Certificate: c.certificate, Listed: c.listed}
+	var creation []replayStep
 	for _, s := range c.services {
-		address := s.Annotations[lbrequest.AnnotationAddresses]
-		if s.Annotations[lbrequest.AnnotationPool] == old.name() || slices.Contains(append(old.addresses(1), old.addresses(2)...), address) {
-			s.Annotations = maps.Clone(s.Annotations)
-			delete(s.Annotations, lbrequest.AnnotationAddresses)
-			s.Annotations[lbrequest.AnnotationPool] = successor.name()
-			steps = append(steps, replayStep{Edit: &s})
-		}
+		creation = append(creation, replayStep{Create: &s})
 	}
-	pools[i].keys = old.keys + ", state: disabled, onMismatch: reassign"
-	return append(steps, replayStep{Config: poolsDocument(pools)})
+	cluster.Services = run(replayJob{cluster, [][]replayStep{creation}})[0]
+	return cluster
 }
 
 // A script is a named sequence of changes.
@@ -186,8 +188,8 @@ type script struct {
 }
 
 // scripts returns the changes to try on the cluster once its Services are placed.
-func (c *randomCluster) scripts() []script {
-	out := []script{{name: "upgrade"}, {name: "renumber", steps: c.renumbering()}}
+func (c *randomCluster) scripts(placed []replayService) []script {
+	out := []script{{name: "upgrade"}, {name: "renumber", steps: renumbering(c.pools, c.IntN(len(c.pools)), placed)}}
 	for _, s := range c.services {
 		remove, create := replayStep{Delete: s.key()}, replayStep{Create: &s}
 		out = append(out,
@@ -204,7 +206,8 @@ func (c *randomCluster) scripts() []script {
 		out = append(out, c.changeOfRequest(s))
 	}
 	sharers := slices.DeleteFunc(slices.Clone(c.services), func(s replayService) bool { return s.Annotations[lbrequest.AnnotationSharingKey] != "true" })
-	return append(out, c.changeOfRequest(sharers...))
+	out = append(out, c.changeOfRequest(sharers...))
+	return append(out, c.undoneRequests(placed)...)
 }
 
 // changeOfRequest makes the Services request one random IP instead of what they have requested.

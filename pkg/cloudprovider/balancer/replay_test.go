@@ -19,7 +19,8 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 )
 
-// This file is also compiled into the previous release, so it uses only what both releases have.
+// This file also replaces the tests of the previous release, so it uses no other test file, and only what
+// both releases have.
 
 // A replayCluster is a cluster whose controller is about to start.
 type replayCluster struct {
@@ -41,7 +42,6 @@ type replayService struct {
 
 	IPs             []netip.Addr
 	Reason, Message string
-	FormerIPs       []netip.Addr // the IPs at its deletion by the script, if any
 }
 
 func (s replayService) key() ipam.Key { return ipam.Key(s.Namespace + "/" + s.Name) }
@@ -88,7 +88,7 @@ func (j replayJob) run(t *testing.T) [][]replayService {
 	c := loaded(t, j.Cluster.Config)
 	var out [][]replayService
 	for _, script := range j.Scripts {
-		r := &replay{t: t, config: c, certificate: j.Cluster.Certificate, listed: j.Cluster.Listed, now: time.Unix(1e9, 0), deleted: map[ipam.Key][]netip.Addr{}}
+		r := &replay{t: t, config: c, certificate: j.Cluster.Certificate, listed: j.Cluster.Listed, now: time.Unix(1e9, 0)}
 		for _, s := range j.Cluster.Services {
 			r.add(s)
 		}
@@ -102,6 +102,15 @@ func (j replayJob) run(t *testing.T) [][]replayService {
 	return out
 }
 
+func loaded(t *testing.T, document string) config.Config {
+	t.Helper()
+	c, err := config.Load([]byte(document))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
 // A replay drives a Balancer as the service controller does.
 type replay struct {
 	t           *testing.T
@@ -111,14 +120,12 @@ type replay struct {
 	now         time.Time
 	balancer    *Balancer
 	specs       []replayService
-	services    []*v1.Service             // in the order of specs
-	deleted     map[ipam.Key][]netip.Addr // the last IPs of each deleted Service
+	services    []*v1.Service // in the order of specs
 }
 
 func (r *replay) apply(step replayStep) {
 	switch {
 	case step.Delete != "":
-		r.deleted[step.Delete] = IngressIPs(r.services[r.index(step.Delete)])
 		r.remove(step.Delete)
 		r.balancer.Forget(step.Delete, r.now)
 	case step.Create != nil:
@@ -235,7 +242,6 @@ func (r *replay) wake() {
 func (r *replay) result() []replayService {
 	for i, svc := range r.services {
 		r.specs[i].IPs, r.specs[i].Reason, r.specs[i].Message = IngressIPs(svc), Allocated(svc).Reason, Allocated(svc).Message
-		r.specs[i].FormerIPs = r.deleted[KeyOf(svc)]
 	}
 	return r.specs
 }
