@@ -261,7 +261,7 @@ var membershipShape = object(
 	field("detection", oneOf(Rapid, Fast, VM, LAN, WAN), func(m *Membership) *Detection { return &m.Detection },
 		"How quickly an unreachable node is [declared dead](../membership.md#failure-detection). Restart announcers after a change."),
 	field("settle", duration(0, 10*time.Minute, "30s"), func(m *Membership) *time.Duration { return &m.Settle },
-		"The [hold-down](../membership.md#settling) of a returning node, during which other nodes are preferred. `0s` disables it."),
+		"The [hold-down](../membership.md#settling) of a returning node, during which other nodes are preferred. A node also waits this long [after a boot](failover.md#after-a-boot) before it advertises by BGP. `0s` disables both."),
 	field("standIn", duration(0, 24*time.Hour, "1m"), func(m *Membership) *time.Duration { return &m.StandIn },
 		"How long a running node keeps its addresses while its announcer is down. Another node does proxy ARP and NDP for it meanwhile. With `0s`, the addresses move when the announcer stops."),
 	field("quorum", oneOf(QuorumOff, QuorumMajority), func(m *Membership) *Quorum { return &m.Quorum },
