@@ -2,6 +2,8 @@ package main
 
 import (
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +21,7 @@ type routedCase struct {
 	// sessions has one letter each for n2 and n3: up (s), down and gossiped (.), just gone down
 	// (j), up with BFD down (b), up without IPv4 (m), without IPv4 for long enough to count as down
 	// (M), or FRR is unreachable (?). With 6, the session has long been down, but the node has one
-	// with the IPv6 peer.
+	// with the IPv6 peer. With B, the session is up, and the node has just booted.
 	sessions string
 	layer2   bool
 	peer     string   // additional configuration keys for the peer
@@ -45,6 +47,7 @@ func (c routedCase) page(t *testing.T, self int) debugapi.Plan {
 	p.Document = c.document()
 	for i, letter := range c.sessions {
 		p.World.Members[1+i].NoSession = letter == '.' || letter == 'M'
+		p.World.Members[1+i].Booted = letter == 'B'
 		if letter == '6' {
 			p.World.Members[1+i].LostSessions = plan.NewPeerFamilies(plan.PeerFamily{Peer: "tor", Family: config.IPv4})
 		}
@@ -138,6 +141,27 @@ func TestDrainRefusesToTakeTheLastSessionAway(t *testing.T) {
 		refusal := strings.Contains(printed, "node n2 has the last BGP session for 192.0.2.100, ")
 		if failed != tt.refused || refusal != tt.refused || (len(writes) == 0) != tt.refused {
 			t.Errorf("%+v: failed: %t, wrote %v, says: %s", tt, failed, writes, printed)
+		}
+	}
+}
+
+func TestCommandsShowTheWaitAfterABootAsNoProblem(t *testing.T) {
+	booted := routedCase{sessions: "sB"}
+	for line, want := range map[string]string{
+		"members":             "n3 active (booted)",
+		"members -o json":     `"booted": true`,
+		"explain 192.0.2.101": "n3: Booted (it has just booted",
+	} {
+		if printed, _, _ := booted.run(t, line); !strings.Contains(printed, want) {
+			t.Errorf("%s prints: %s", line, printed)
+		}
+	}
+	problems := regexp.MustCompile(`\d+ (warn|fail)|(announcers|nodes|gossip|bgp|services) (warn|fail)`)
+	for _, line := range []string{"status --exit-code", "doctor"} {
+		want, wantFailed, _ := routedCase{sessions: "ss"}.run(t, line)
+		got, failed, _ := booted.run(t, line)
+		if failed != wantFailed || !slices.Equal(problems.FindAllString(got, -1), problems.FindAllString(want, -1)) {
+			t.Errorf("%s prints:\n%s\nand without a boot:\n%s", line, got, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/health/settling"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
 
@@ -36,6 +37,7 @@ func TestConvertNode(t *testing.T) {
 		{Type: corev1.NodeReady, Status: corev1.ConditionTrue},
 		{Type: corev1.NodeNetworkUnavailable, Status: corev1.ConditionTrue},
 	}
+	o.UID, o.Status.NodeInfo.BootID = "u1", "b1"
 	want := node{
 		Node: plan.Node{
 			Name:               "n1",
@@ -47,6 +49,7 @@ func TestConvertNode(t *testing.T) {
 			Ready:              true,
 		},
 		internal: addrs("192.0.2.11", "2001:db8::11"),
+		boot:     settling.Boot{ID: "b1", NodeUID: "u1"},
 	}
 	got, ok := convertNode(o)
 	if !ok {
