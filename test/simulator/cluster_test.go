@@ -67,6 +67,7 @@ type node struct {
 	announcer *announcer // nil: none runs
 	record    []byte     // the state file, kept across restarts
 	starts    int
+	boots     int // how often it was powered on again
 }
 
 // announcer is the process of one daemon.Run.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/test/simulator/checker"
 )
@@ -27,8 +28,20 @@ func (n *node) fault(what string, kind checker.Kind, begin, end func()) fault {
 }
 
 func powerOff(c *cluster, n *node, _ *rand.Rand) fault {
-	begin, end := toggle(&n.off, func() { c.kill(n) })
-	return n.fault("loses power", checker.PowerOff, begin, end)
+	return n.fault("loses power", checker.PowerOff, func() { n.off = true; c.kill(n) }, func() { c.boot(n) })
+}
+
+// reinstall powers a machine off, and brings it back with an empty disk, as a new Node.
+func reinstall(c *cluster, n *node, _ *rand.Rand) fault {
+	return n.fault("is reinstalled", checker.PowerOff, powerOff(c, n, nil).begin, func() { n.record = nil; c.boot(n) })
+}
+
+// boot powers a machine on. Its kubelet reports the new boot ID before it starts any pod.
+func (c *cluster) boot(n *node) {
+	n.off = false
+	n.boots++
+	n.podNetworkAt = time.Now().Add(c.podNetworkDelay)
+	c.putNode(n)
 }
 
 // pause stops the whole machine, as a hypervisor does.

@@ -100,6 +100,7 @@ func (c *cluster) addService(name string, address netip.Addr, pods []*node) {
 
 func (c *cluster) putNode(n *node) {
 	o := &corev1.Node{TypeMeta: kinds["nodes"], ObjectMeta: metav1.ObjectMeta{Name: n.name, Labels: n.labels()}}
+	o.Status.NodeInfo.BootID = fmt.Sprint("boot-", n.boots)
 	o.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: n.address.String()}}
 	o.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 	taint := func(key string) {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/observe/links"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
@@ -30,6 +31,8 @@ type layout struct {
 	gateway    bool // the clients' LAN has a gateway
 
 	hosts hostModel // what a lost carrier does to the addresses
+
+	podNetworkDelay time.Duration // how long after a boot a machine gets its routes to other nodes' pods
 
 	protocols protocols
 	aggregate bool // BGP advertises an aggregate for all Services

@@ -53,6 +53,8 @@ type machine struct {
 	side      int      // of a partition; 0 without one
 	process   *process // nil: none runs
 
+	podNetworkAt time.Time // when it gets its routes to other nodes' pods
+
 	sysctlsOff     plan.Sysctls // the sysctls that disable forwarding, on all interfaces
 	hardened       bool         // all forwarding sysctls are off
 	dropsForwarded bool         // by its firewall

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
 )
@@ -137,7 +138,9 @@ func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 		return false
 	}
 	if i := slices.IndexFunc(c.services, func(s *service) bool { return s.clusterIP() == address }); i >= 0 {
-		return !m.gutted && !m.noRules && m.management.carriesIP() && len(c.services[i].endpoints) > 0
+		pods := c.services[i].endpoints
+		reachesAPod := len(pods) > 0 && (m.hasPodNetwork() || slices.Contains(pods, c.nodeOf(m)))
+		return !m.gutted && !m.noRules && m.management.carriesIP() && reachesAPod
 	}
 	i := slices.Index(c.addresses, address)
 	if m.service.awaitsAddress() {
@@ -149,8 +152,12 @@ func (c *cluster) forwards(m *machine, address netip.Addr) bool {
 	if c.services[i].local {
 		return !m.stopped
 	}
-	return m.management.carriesIP()
+	return m.management.carriesIP() && m.hasPodNetwork()
 }
+
+// hasPodNetwork reports whether the machine has its routes to other nodes' pods. Its own pods work
+// without them.
+func (m *machine) hasPodNetwork() bool { return !time.Now().Before(m.podNetworkAt) }
 
 // forwardingOff reads the sysctls of the machine.
 func (p *process) forwardingOff(string) plan.Sysctls {

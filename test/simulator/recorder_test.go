@@ -198,18 +198,19 @@ func (r *recorder) rerouted() {
 
 func (r *recorder) sample() checker.Sample {
 	s := checker.Sample{
-		Partitioned: r.clients[1].side == 1,
-		Far:         r.where(func(n *node) bool { return n.side == 1 }),
-		OnLAN:       r.where(func(n *node) bool { return n.onLAN(n.side) }),
-		FreshLink:   r.where(func(n *node) bool { return time.Since(n.service.back) < carrierDelay }),
-		NoAddress:   r.where(func(n *node) bool { return n.management.awaitsAddress() || n.service.awaitsAddress() }),
-		Running:     r.where((*node).runs),
-		API:         r.where(func(n *node) bool { return r.api.reaches(n.machine) }),
-		Behind:      r.where(func(n *node) bool { return n.announcer != nil && n.announcer.behind() }),
-		NotReady:    r.where(func(n *node) bool { return n.unreachable }),
-		RouterOff:   r.router.off,
-		Drained:     r.where(func(n *node) bool { return n.drained }),
-		Leaving:     r.where(func(n *node) bool { return n.tainted || n.cordoned && r.drainOnCordon }),
+		Partitioned:  r.clients[1].side == 1,
+		Far:          r.where(func(n *node) bool { return n.side == 1 }),
+		OnLAN:        r.where(func(n *node) bool { return n.onLAN(n.side) }),
+		FreshLink:    r.where(func(n *node) bool { return time.Since(n.service.back) < carrierDelay }),
+		NoAddress:    r.where(func(n *node) bool { return n.management.awaitsAddress() || n.service.awaitsAddress() }),
+		NoPodNetwork: r.where(func(n *node) bool { return !n.hasPodNetwork() }),
+		Running:      r.where((*node).runs),
+		API:          r.where(func(n *node) bool { return r.api.reaches(n.machine) }),
+		Behind:       r.where(func(n *node) bool { return n.announcer != nil && n.announcer.behind() }),
+		NotReady:     r.where(func(n *node) bool { return n.unreachable }),
+		RouterOff:    r.router.off,
+		Drained:      r.where(func(n *node) bool { return n.drained }),
+		Leaving:      r.where(func(n *node) bool { return n.tainted || n.cordoned && r.drainOnCordon }),
 	}
 	for i, n := range r.recorded() {
 		s.Gossip[i] = r.where(func(o *node) bool { return r.connects(n.machine, o.machine, gossipPackets) })

@@ -118,6 +118,8 @@ type Sample struct {
 	NoAddress Set // an interface has regained its carrier, but not yet its address
 	Running   Set // the announcer is running and has synced
 
+	NoPodNetwork Set // have booted, and have no routes to other nodes' pods yet
+
 	API      Set // reach the API server
 	Behind   Set // the announcer has missed a change in the API server
 	NotReady Set

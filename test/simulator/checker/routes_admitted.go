@@ -16,6 +16,7 @@ const (
 	proxyFails        = 15 * time.Second // until a node with an unhealthy kube-proxy ranks lower
 	networkFails      = time.Minute      // the same for NetworkUnavailable
 	proxyPoll         = 5 * time.Second  // between two checks of kube-proxy
+	bootWait          = 30 * time.Second // the default of membership.settle
 	noSessionAfter    = 10 * time.Second // until a node that has lost its sessions gossips that
 
 	// sessionLossReported is how long a node takes to notice a silent router, and to gossip that it has
@@ -101,6 +102,14 @@ var admittedRoutes = []exemption{
 		name: "routes-return", page: "docs/promises.md#when-something-is-wrong",
 		allows: allowances{MissingNextHop: whileItLasts}, after: promises.RoutesReturn.Figure,
 		covers: func(o outage, f Fault) bool { return o.hits(f) && o.mayDelayRoute(f) },
+	},
+	{ // A node that has booted leaves its routes to healthy nodes.
+		name: "wait-after-boot", page: "docs/reference/failover.md#after-a-boot",
+		allows: allowances{MissingNextHop: whileItLasts}, after: bootWait + promises.RoutesReturn.Figure,
+		covers: func(o outage, f Fault) bool {
+			othersAdvertise := func(p place) bool { return p.route().NextHops.Meets(p.ranks()[0] &^ o.node) }
+			return o.hits(f) && f.is(PowerOff) && o.Settle > 0 && o.within(reactionTime, othersAdvertise)
+		},
 	},
 	{ // An announcer that is stopped withdraws its routes if its node may be shutting down.
 		name: "no-graceful-restart", page: "docs/promises.md#during-maintenance",

@@ -106,7 +106,9 @@ func TestCheckRoutes(t *testing.T) {
 		"a drain":                 {(*record).drain, nil},
 		"a dead node":             {func(r *record) { r.powerOff(10*sec, 5*sec) }, nil},
 		"its route stays":         {func(r *record) { r.powerOff(11*sec, 0) }, []Symptom{DeadNextHop}},
-		"its route returns late":  {func(r *record) { r.powerOff(9*sec, 7*sec) }, []Symptom{MissingNextHop}},
+		"its route returns late":  {func(r *record) { r.powerOff(9*sec, bootWait+7*sec) }, []Symptom{MissingNextHop}},
+		"it waits after its boot": {func(r *record) { r.powerOff(9*sec, bootWait+5*sec) }, nil},
+		"it waits without settle": {func(r *record) { r.Settle = 0; r.powerOff(9*sec, 7*sec) }, []Symptom{MissingNextHop}},
 		"a loss without a reason": {func(r *record) { r.nextHops(a, 100*sec, SampleInterval) }, []Symptom{MissingNextHop}},
 		"a flap between two samples": {func(r *record) {
 			r.Samples[1000].Addresses[0].Route.Changed = b
