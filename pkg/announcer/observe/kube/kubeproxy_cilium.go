@@ -71,7 +71,7 @@ func tryBind(ip [4]byte, port plan.Port) error {
 	if err != nil {
 		return err
 	}
-	defer syscall.Close(fd)
+	defer func() { _ = syscall.Close(fd) }() // nothing is pending
 	// This lets a server that starts at the same moment bind the port too.
 	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
 		return err
