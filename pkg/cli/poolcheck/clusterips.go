@@ -1,7 +1,6 @@
 package poolcheck
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -19,7 +18,13 @@ import (
 // The text names no IP, Service or count. It stays the same while Services come and go and the pool
 // is resized, so check-config --exit-code does not take it for a new warning.
 func WithClusterIPs(c config.Config, services []*v1.Service) (warnings []Warning) {
-	ips := slices.SortedFunc(maps.Keys(balancer.OwnIPs(services, nil)), netip.Addr.Compare)
+	var ips []netip.Addr
+	for address, own := range balancer.OwnIPs(services, nil) {
+		if own.Use != "" { // otherwise it is only an external IP
+			ips = append(ips, address)
+		}
+	}
+	slices.SortFunc(ips, netip.Addr.Compare)
 	containsOne := func(r netipx.IPRange) bool {
 		i, _ := slices.BinarySearchFunc(ips, r.From(), netip.Addr.Compare)
 		return i < len(ips) && r.Contains(ips[i])

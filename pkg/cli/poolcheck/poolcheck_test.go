@@ -121,3 +121,20 @@ func TestOnOtherInterfaces(t *testing.T) {
 		})
 	}
 }
+
+func TestWithClusterIPs(t *testing.T) {
+	services := []*v1.Service{
+		{Spec: v1.ServiceSpec{Type: v1.ServiceTypeClusterIP, ClusterIP: "10.96.0.10", ExternalIPs: []string{"192.168.1.30", "10.96.1.10"}}},
+		{Spec: v1.ServiceSpec{ClusterIP: "10.96.1.10"}},
+	}
+	const overlaps = "overlaps the range of cluster IPs"
+	for name, tt := range map[string]struct{ pool, want string }{
+		"an external IP":                      {"192.168.1.10-192.168.1.39", ""},
+		"an external IP and a cluster IP":     {"192.168.1.10-192.168.1.39, 10.96.0.1-10.96.0.20", overlaps},
+		"a cluster IP that is an external IP": {"10.96.1.0/24", overlaps},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantWarning(t, WithClusterIPs(load(t, "pools: [{addresses: ["+tt.pool+"]}]\n"), services), tt.want)
+		})
+	}
+}
