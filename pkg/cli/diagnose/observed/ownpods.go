@@ -92,7 +92,7 @@ func waitReasonOf(p *v1.Pod) waitReason {
 	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 		if message := capabilityError(p, c); message != "" {
 			return waitReason{Seen: "cannot start, because the container runtime lacks the capability BPF", Detail: message,
-				Do: "set the Helm value bpf=false, since only Cilium needs that capability; see docs/platforms.md#docker"}
+				Do: "upgrade the runtime, or set the Helm value bpf=false, since only Cilium and Calico's eBPF mode need that capability; see docs/platforms.md#docker"}
 		}
 		waiting := c.State.Waiting
 		if waiting == nil || waiting.Reason == "PodInitializing" { // an init container has the reason
