@@ -183,7 +183,7 @@ func TestCheckCountsAttemptsAndLooksAtNetworkPolicies(t *testing.T) {
 	} {
 		a, s := healthyCluster(t)
 		addBackend(a, s)
-		a.objects["/apis"] = metav1.APIGroupList{Groups: []metav1.APIGroup{{Name: c.apiGroup}}}
+		a.objects["/apis"] = metav1.APIGroupList{Groups: []metav1.APIGroup{{Name: c.apiGroup, Versions: []metav1.GroupVersionForDiscovery{{Version: "v3"}}}}}
 		a.objects["/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies"] = networking.NetworkPolicyList{Items: c.policies}
 		p := samples.Plan(t)
 		p.World.Services[1].Local = c.local

@@ -20,6 +20,7 @@ const (
 	calicoAPIServer = "/apis/projectcalico.org/v3/"
 	adminAPI        = "/apis/policy.networking.k8s.io/v1alpha1/"
 	clusterAPI      = "/apis/policy.networking.k8s.io/v1alpha2/"
+	clusterBetaAPI  = "/apis/policy.networking.k8s.io/v1beta1/"
 
 	inShop = "namespaces/shop/"
 )
@@ -31,6 +32,7 @@ var policyResources = map[string]map[string]bool{
 	calicoAPIServer: calicoResources,
 	adminAPI:        {"adminnetworkpolicies": false, "baselineadminnetworkpolicies": false},
 	clusterAPI:      {"clusternetworkpolicies": false},
+	clusterBetaAPI:  {"clusternetworkpolicies": false},
 }
 
 var calicoResources = map[string]bool{
@@ -64,6 +66,14 @@ func (s *stage) servesAPIs(paths ...string) {
 
 // servesCalicoCRDs adds the APIs that Calico 3.33's manifest installs.
 func servesCalicoCRDs(s *stage) { s.servesAPIs(calicoCRDs, clusterAPI) }
+
+// onlyServes returns a change that replaces all APIs by path.
+func onlyServes(path string) func(*stage) {
+	return func(s *stage) {
+		s.objects["/apis"] = metav1.APIGroupList{}
+		s.servesAPIs(path)
+	}
+}
 
 // addPolicy adds a policy to the lists that contain it. namespace is empty for a cluster-wide policy.
 func (s *stage) addPolicy(api, resource, namespace, name string) {
@@ -201,9 +211,23 @@ func TestWhichPolicyListsExcuseFailedProbes(t *testing.T) {
 		"unknown kind": {func(s *stage) {
 			delete(s.objects, clusterAPI+"clusternetworkpolicies")
 		}, "policy.networking.k8s.io", "list clusternetworkpolicies.policy.networking.k8s.io:"},
-		"unknown version": {func(s *stage) { s.servesAPIs("/apis/policy.networking.k8s.io/v1/") }, "policy.networking.k8s.io", ""},
-		"Antrea":          {func(s *stage) { s.servesAPIs("/apis/crd.antrea.io/v1beta1/") }, "crd.antrea.io", ""},
-		"Kube-OVN":        {func(s *stage) { s.servesAPIs("/apis/kubeovn.io/v1/") }, "kubeovn.io", ""},
+		"v1beta1 beside v1alpha2": {change: func(s *stage) {
+			s.servesAPIs(clusterBetaAPI)
+			s.objects[clusterAPI+"clusternetworkpolicies"] = refused // one version of a kind suffices
+		}},
+		"only v1beta1": {change: onlyServes(clusterBetaAPI)},
+		"policy in v1beta1": {func(s *stage) {
+			onlyServes(clusterBetaAPI)(s)
+			s.addPolicy(clusterBetaAPI, "clusternetworkpolicies", "", "clients")
+		}, "policy.networking.k8s.io", ""},
+		"newer version beside a known version":      {change: func(s *stage) { s.servesAPIs("/apis/policy.networking.k8s.io/v1/") }},
+		"only a newer version":                      {onlyServes("/apis/policy.networking.k8s.io/v1/"), "policy.networking.k8s.io", ""},
+		"only a version between the known versions": {onlyServes("/apis/policy.networking.k8s.io/v1alpha3/"), "policy.networking.k8s.io", ""},
+		"only an alpha of the next major version":   {onlyServes("/apis/cilium.io/v3alpha1/"), "cilium.io", ""},
+		"only an alpha of the known version":        {change: onlyServes("/apis/cilium.io/v2alpha1/")},
+		"Tetragon without Cilium":                   {change: onlyServes("/apis/cilium.io/v1alpha1/")},
+		"Antrea":                                    {func(s *stage) { s.servesAPIs("/apis/crd.antrea.io/v1beta1/") }, "crd.antrea.io", ""},
+		"Kube-OVN":                                  {func(s *stage) { s.servesAPIs("/apis/kubeovn.io/v1/") }, "kubeovn.io", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStage(t).with(servesCalicoCRDs).with(localWithoutReplies)

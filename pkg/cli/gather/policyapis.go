@@ -1,13 +1,16 @@
 package gather
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/version"
 	"k8s.io/client-go/rest"
 
 	"github.com/ccm-baremetal/ccm-baremetal/internal/rawapi"
@@ -29,6 +32,7 @@ var calicoDNSPolicies = []string{"calico-system.cluster-dns", "calico-system.nod
 
 // policyKinds omits Calico's staged kinds, which are not enforced. Both of Calico's groups are needed:
 // either may store the policies, and its API server omits the tiers that the caller may not read.
+// A kind's newest version comes first.
 var policyKinds = []policyKind{
 	{group: "cilium.io", version: "v2", resource: "ciliumnetworkpolicies", namespaced: true},
 	{group: "cilium.io", version: "v2", resource: "ciliumclusterwidenetworkpolicies"},
@@ -36,6 +40,7 @@ var policyKinds = []policyKind{
 	{group: "projectcalico.org", version: "v3", resource: "globalnetworkpolicies", ignored: calicoDNSPolicies},
 	{group: "crd.projectcalico.org", version: "v1", resource: "networkpolicies", namespaced: true, ignored: calicoDNSPolicies},
 	{group: "crd.projectcalico.org", version: "v1", resource: "globalnetworkpolicies", ignored: calicoDNSPolicies},
+	{group: "policy.networking.k8s.io", version: "v1beta1", resource: "clusternetworkpolicies"},
 	{group: "policy.networking.k8s.io", version: "v1alpha2", resource: "clusternetworkpolicies"},
 	{group: "policy.networking.k8s.io", version: "v1alpha1", resource: "adminnetworkpolicies"},
 	{group: "policy.networking.k8s.io", version: "v1alpha1", resource: "baselineadminnetworkpolicies", optional: true},
@@ -43,23 +48,39 @@ var policyKinds = []policyKind{
 	{group: "kubeovn.io"},
 }
 
-// servedPolicyKinds returns the kinds to list in a cluster that serves groups. unknown are the groups of
-// policyKinds whose preferred version has no row there, so that they may have policies of other kinds.
+// servedPolicyKinds returns the kinds to list in a cluster that serves groups, each in one version. unknown
+// are the groups of policyKinds that serve none of its versions, but a newer one, so that they may have
+// policies that cannot be listed. An older version belongs to another product, such as Tetragon.
 func servedPolicyKinds(groups []metav1.APIGroup) (kinds []policyKind, unknown []string) {
 	for _, group := range groups {
-		rows := slices.DeleteFunc(slices.Clone(policyKinds), func(k policyKind) bool { return k.group != group.Name })
-		known := slices.ContainsFunc(rows, func(k policyKind) bool { return k.resource != "" && k.version == group.PreferredVersion.Version })
-		if len(rows) > 0 && !known {
-			unknown = append(unknown, group.Name)
-			continue
-		}
-		for _, k := range rows {
-			if slices.ContainsFunc(group.Versions, func(v metav1.GroupVersionForDiscovery) bool { return v.Version == k.version }) {
-				kinds = append(kinds, k)
+		listed, hasNewer := map[string]bool{}, false
+		for _, k := range policyKinds {
+			if k.group != group.Name {
+				continue
 			}
+			for _, served := range group.Versions {
+				hasNewer = hasNewer || k.version == "" || isNewer(served.Version, k.version)
+				if served.Version == k.version && !listed[k.resource] {
+					listed[k.resource] = true
+					kinds = append(kinds, k)
+				}
+			}
+		}
+		if len(listed) == 0 && hasNewer {
+			unknown = append(unknown, group.Name)
 		}
 	}
 	return kinds, unknown
+}
+
+// isNewer reports whether the API version a comes after b. The major versions decide first, because
+// Kubernetes orders by stability, and so puts v3alpha1 before v2.
+func isNewer(a, b string) bool {
+	major := func(apiVersion string) (n int) {
+		_, _ = fmt.Sscanf(apiVersion, "v%d", &n) // any other format counts as the oldest
+		return n
+	}
+	return cmp.Or(cmp.Compare(major(a), major(b)), version.CompareKubeAwareVersionStrings(a, b)) > 0
 }
 
 // otherPolicies lists each served kind of policyKinds once, for all of namespaces. It fails only if the API
