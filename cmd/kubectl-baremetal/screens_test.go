@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -41,6 +42,9 @@ type stage struct {
 	edits   []func(*debugapi.Plan)      // change the page of each announcer
 	pages   http.HandlerFunc            // nil to serve the pages from plan
 	direct  bool                        // the announcers are reached by --announcer-url
+
+	// fails, if not nil, reports whether a request to the announcer on node fails.
+	fails func(node string, r *http.Request) bool
 }
 
 const documentHead = "apiVersion: ccm-baremetal.io/v1alpha1\nkind: CloudConfig\n"
@@ -119,7 +123,14 @@ func (s *stage) serve() []string {
 		if s.network != nil {
 			announcer = s.network.announcer
 		}
-		handlers = append(handlers, announcer(p, s.answer))
+		handler := announcer(p, s.answer)
+		handlers = append(handlers, func(w http.ResponseWriter, r *http.Request) {
+			if s.fails != nil && s.fails(m.Name, r) {
+				http.Error(w, "error dialing backend", http.StatusServiceUnavailable)
+				return
+			}
+			handler(w, r)
+		})
 	}
 	return append(flags, "--announcer-url", samples.ByNode(s.t, handlers...))
 }
@@ -168,6 +179,20 @@ func (s *stage) unconfigured() {
 
 func portIsRefused(s *stage) {
 	s.answer = func(l *debugapi.CheckedLink) { l.Ports[0].State = debugapi.PortClosed }
+}
+
+// failRequests makes the announcers on nodes, or on all nodes if there is none, fail each request whose
+// path ends with suffix.
+func (s *stage) failRequests(suffix string, nodes ...string) {
+	s.fails = func(node string, r *http.Request) bool {
+		return strings.HasSuffix(r.URL.Path, suffix) && (len(nodes) == 0 || slices.Contains(nodes, node))
+	}
+}
+
+func onlyUDP(s *stage) {
+	s.plan.World.Services[0].Ports = []plan.Port{{Protocol: plan.UDP, Number: 53}}
+	s.network = nil
+	s.answer = func(l *debugapi.CheckedLink) { l.Ports[0] = l.Ports[0].NotTried("it has no TCP port") }
 }
 
 // screen is a change to the fake cluster, and the commands whose output is compared with a golden

@@ -91,6 +91,18 @@ func reachableNodes(set reports.Set) (nodes []string) {
 	return nodes
 }
 
+// missingAnnouncers returns the sorted names of the nodes that have or should have an announcer, but
+// are not among reachableNodes.
+func missingAnnouncers(set reports.Set) []string {
+	nodes := set.Suspects()
+	for _, m := range set.Snapshot.Members {
+		nodes = append(nodes, m.Name)
+	}
+	slices.Sort(nodes)
+	reachable := debugapi.NodeSet{Names: reachableNodes(set)}
+	return slices.DeleteFunc(slices.Compact(nodes), reachable.Has)
+}
+
 func (a assignment) canQuery(node string) bool {
 	_, found := slices.BinarySearch(a.reachable, node)
 	return found

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -62,13 +63,30 @@ func (rd reading) probe(ctx context.Context, a *cluster.Announcers) ([]model.Pro
 	explainable := slices.DeleteFunc(slices.Clone(probes), func(p model.Probe) bool { return set.NotResponding(&p.Verdict) })
 	rd.probes = slices.Concat(cached, explainable)
 
+	missing := missingAnnouncers(set)
 	isObsolete := func(p model.Probe) bool {
 		current := set.Verdict(p.Verdict.Address)
-		return current.Owner != p.Verdict.Owner || !rd.rotation.hasSameServices(*current, rd.versions)
+		sameOwner := isAnnounced(*current) && current.Owner == p.Verdict.Owner
+		if !sameOwner || !rd.rotation.hasSameServices(*current, rd.versions) {
+			return true
+		}
+		// The reason why only the pods were probed depends on the sessions and the announcers.
+		samePaths := maps.Equal(current.WithoutSession, p.Verdict.WithoutSession) && slices.Equal(missing, p.MissingAnnouncers)
+		return !samePaths && !hasResultsForIP(p)
 	}
 	probes = append(probes, slices.DeleteFunc(cached, isObsolete)...)
 	slices.SortFunc(probes, func(a, b model.Probe) int { return byAddress(a.Verdict, b.Verdict) })
 	return probes, nil
+}
+
+// hasResultsForIP reports whether an announcer has returned results for the IP of p, and not only for its pods.
+func hasResultsForIP(p model.Probe) bool {
+	for _, c := range p.Compared {
+		if len(c.Links)+len(c.Through) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func byAddress(a, b plan.Verdict) int { return a.Address.Compare(b.Address) }
@@ -125,7 +143,9 @@ func (rd reading) sendProbes(ctx context.Context, a *cluster.Announcers, chosen 
 			}
 		},
 	)
+	missing := missingAnnouncers(set)
 	for i := range probes {
+		probes[i].MissingAnnouncers = missing
 		noneSent := len(probes[i].Compared) == 0
 		if noneSent || set.NotResponding(&probes[i].Verdict) {
 			probes[i].Incomplete = true

@@ -160,6 +160,12 @@ func (r round) run(ctx context.Context, a *cluster.Announcers, byNode map[string
 			if sent.incomplete() {
 				sent.whole.probe.Incomplete = true
 			}
+			if p := sent.whole.probe; sent.result.Why != "" {
+				if p.FailedRequests == nil {
+					p.FailedRequests = map[string]string{}
+				}
+				p.FailedRequests[node] = sent.result.Why
+			}
 		}
 	}
 }

@@ -226,6 +226,11 @@ type Probe struct {
 	// not respond or was too slow, or the IP was moving or not announced yet.
 	Incomplete bool
 
+	// MissingAnnouncers are the sorted nodes whose announcer was down, had exited or did not respond.
+	MissingAnnouncers []string
+
+	FailedRequests map[string]string // the error of each node whose announcer has failed a request for probes
+
 	// Entries are the nodes through which the IP is probed, the owner first. Compared contains the
 	// results, by probing node.
 	Entries  []Entry
@@ -236,6 +241,10 @@ type Probe struct {
 	Speakers   []Speaker
 	NotQueried int
 }
+
+// DuringOutage reports whether an announcer was missing, or no node that could be queried attracted the
+// IP's traffic, as without a BGP session. That may have kept the nodes from probing the IP.
+func (p *Probe) DuringOutage() bool { return len(p.MissingAnnouncers) > 0 || len(p.Entries) == 0 }
 
 // Entry is a node at which requests for an address enter the cluster.
 type Entry struct {

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/servicecheck"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/model"
 )
@@ -29,9 +30,32 @@ type target struct {
 type failure struct {
 	uid         types.UID // of the Service that was probed
 	finding     finding.Finding
+	evidence    evidence
+	untestable  string     // why no TCP probe could test the IP at that time, if the Service ruled that out
 	probedIP    netip.Addr // differs from the target's address if the Service has changed its IP since
 	probedAt    time.Time
 	attemptedAt time.Time // later than probedAt if the probes since then were inconclusive
+}
+
+// evidence is the kind of probe that has shown a failure. The kind that tests the most of the
+// clients' path comes first.
+type evidence int
+
+const (
+	tcpToIP    evidence = iota
+	resolution          // ARP or NDP, while no TCP probe took the clients' path
+	tcpToPods           // only the direct probes of pods
+)
+
+// evidenceOf returns the kind of probe on which the finding about address rests.
+func evidenceOf(s servicecheck.Service, address netip.Addr) evidence {
+	switch partial, isPartial := s.Partial[address]; {
+	case !isPartial:
+		return tcpToIP
+	case partial.ResolutionFailed:
+		return resolution
+	}
+	return tcpToPods
 }
 
 // probesByAddress indexes the probe results of one refresh.
@@ -67,16 +91,25 @@ func (f failures) next(m *model.Cluster, services []servicecheck.Service) failur
 	}
 	probes, next := indexProbes(m), f.onCurrentIPs(services)
 	maps.DeleteFunc(next, func(t target, old failure) bool { return old.uid != uids[t.service] }) // it was created again
+	untestable := observed.New(m).Untestable()
 	for _, s := range services {
 		neverProbed := s.LeftToOthers() || m.Reports.Plan.ObserveOnly
 		for _, t := range targetsOf(s) {
 			probe := probes[t.address]
 			found, fails := probeFinding(s, t)
 			old, failedBefore := next[t]
+			obstacle := untestable[observed.ServiceIP{Service: s.Service, Address: t.address}]
+			becameUntestable := obstacle != "" && obstacle != old.untestable // as by an edit to only UDP ports
 			switch {
+			case fails && failedBefore && old.outlastsWeakerFailure(probe, s):
+				old.attemptedAt = probe.Time
+				next[t] = old
 			case fails:
-				next[t] = failure{uids[s.Service], found, t.address, probe.Time, probe.Time}
-			case !failedBefore || neverProbed:
+				next[t] = failure{
+					uid: uids[s.Service], finding: found, evidence: evidenceOf(s, t.address), untestable: obstacle,
+					probedIP: t.address, probedAt: probe.Time, attemptedAt: probe.Time,
+				}
+			case !failedBefore || neverProbed || becameUntestable:
 				delete(next, t)
 			case probe == nil || !slices.Contains(probe.Verdict.Services, s.Service):
 				// There is no result, or the announcer still has the Service that had the IP before.
@@ -140,14 +173,30 @@ func probeFinding(s servicecheck.Service, t target) (finding.Finding, bool) {
 }
 
 // isEndedBy reports whether probe, which has led to no finding about s, ends the failure. It does
-// if it has passed, or if it shows that s can no longer be probed, as with only UDP ports.
+// if the kind of probe that had failed has passed, or if s can no longer be probed for a lasting reason.
 func (f failure) isEndedBy(probe *model.Probe, s servicecheck.Service) bool {
 	// The probes of a Service that is not served for another reason are not evaluated.
 	if !s.Healthy() || !probe.Time.After(f.probedAt) {
 		return false
 	}
-	_, notProbed := s.NotProbed[probe.Verdict.Address.String()]
-	return !notProbed || !probe.Incomplete
+	partial, isPartial := s.Partial[probe.Verdict.Address]
+	switch {
+	case !isPartial, f.evidence == tcpToPods && partial.PodsAnswer:
+		return true
+	case probe.Incomplete:
+		return false
+	case f.evidence == resolution && len(probe.Check.Value.Links) > 0:
+		return true
+	}
+	return f.evidence == tcpToPods || !probe.DuringOutage()
+}
+
+// outlastsWeakerFailure reports whether f stays although probe has led to a new finding about s. If, for
+// example, a failure of the pods replaced a failure of the IP during an outage, the pods' repair would
+// end both.
+func (f failure) outlastsWeakerFailure(probe *model.Probe, s servicecheck.Service) bool {
+	isWeaker := evidenceOf(s, probe.Verdict.Address) > f.evidence
+	return isWeaker && (probe.Incomplete || probe.DuringOutage())
 }
 
 // addresses returns the IPs to probe again. The IP that has waited longest comes first.
@@ -171,8 +220,8 @@ func (f failures) longestWaitingFirst() []target {
 func (f failures) addTo(s servicecheck.Service) servicecheck.Service {
 	for _, t := range targetsOf(s) {
 		old, failed := f[t]
-		_, repeated := probeFinding(s, t)
-		if !failed || repeated || !s.Healthy() {
+		current, _ := probeFinding(s, t)
+		if !failed || current == old.finding || !s.Healthy() {
 			continue
 		}
 		if old.probedIP != t.address {

@@ -3,10 +3,12 @@ package probecheck
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/plan"
+	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/report/debugapi"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/announcer/serviceproxy"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/observed"
@@ -27,7 +29,7 @@ func (r Result) probed(service string) bool {
 	})
 }
 
-// markProbed sets Probed and NotProbed in each Service.
+// markProbed sets Probed, NotProbed and Partial in each Service.
 func markProbed(obs observed.State, services []servicecheck.Service, results []Result) {
 	byAddress := map[netip.Addr]*Result{}
 	for i := range results {
@@ -36,7 +38,7 @@ func markProbed(obs observed.State, services []servicecheck.Service, results []R
 	dependent, untestable := obs.Reports.DependentOnDownNodes(obs.Now), obs.Untestable()
 	for i := range services {
 		s := &services[i]
-		s.NotProbed = map[string]string{}
+		s.NotProbed, s.Partial = map[string]string{}, map[netip.Addr]servicecheck.PartialResult{}
 		for _, text := range s.Addresses {
 			address, _ := netip.ParseAddr(text) // an invalid IP is neither announced nor probed
 			switch r := byAddress[address]; {
@@ -45,6 +47,8 @@ func markProbed(obs observed.State, services []servicecheck.Service, results []R
 				s.NotProbed[text] = whyNotSelected(obs, address, obstacle)
 			case !r.probed(s.Service):
 				s.NotProbed[text] = r.whyNotProbed(s.Service)
+				_, resolutionFailed := failedResolution(*r)
+				s.Partial[address] = servicecheck.PartialResult{ResolutionFailed: resolutionFailed, PodsAnswer: r.podsAnswer(s.Service)}
 			}
 		}
 		s.Probed = len(s.Addresses) > 0 && len(s.NotProbed) == 0
@@ -83,22 +87,34 @@ func (r Result) whyNotProbed(service string) string {
 	case why == "":
 		why = r.whyNoSource()
 	}
-	if len(ports) > 0 && !slices.ContainsFunc(ports, func(c locate.Comparison) bool { return !c.PodsAnswer() }) {
+	if r.podsAnswer(service) {
 		why += "; the pods answer"
 	}
 	return why
 }
 
+// podsAnswer reports whether the pods of a Service were probed directly, and answer at each probed port.
+func (r Result) podsAnswer(service string) bool {
+	ports := r.ports(service)
+	return len(ports) > 0 && !slices.ContainsFunc(ports, func(c locate.Comparison) bool { return !c.PodsAnswer() })
+}
+
 // whyNoSource returns why no node has delivered a probe to a node that serves the IP.
 func (r Result) whyNoSource() string {
 	v, check := &r.Verdict, r.Check.Value
+	failedRequest := r.describeFailedRequest()
+	running := slices.DeleteFunc(r.obs.LiveNodes(), debugapi.NodeSet{Names: r.MissingAnnouncers}.Has)
 	switch {
 	case r.obs.Reports.OwnerUncertain(v.Address, v.Owner):
 		return "the announcers cannot reach each other"
 	case len(r.obs.LiveNodes()) == 1:
 		return "a probe of the IP needs a second running node"
+	case r.onlyRouted() && !v.LacksSessions() && failedRequest != "":
+		return failedRequest
 	case r.onlyRouted() && len(r.Entries) == 0:
 		return "no reachable node advertises the IP"
+	case r.onlyRouted() && len(running) == 1:
+		return "a probe of the IP needs a second running announcer"
 	case r.onlyRouted():
 		return "that needs an announcer on the same LAN as an advertising node"
 	case r.ClientNode == "":
@@ -109,6 +125,21 @@ func (r Result) whyNoSource() string {
 		return "the IP is moving to another node"
 	}
 	return r.ClientNode + " gets no reply from " + v.Owner
+}
+
+// describeFailedRequest names the first node that has failed a request for probes, or else that got
+// none because its announcer is a member and does not respond. It returns "" if there is no such node.
+func (r Result) describeFailedRequest() string {
+	if len(r.FailedRequests) > 0 {
+		node := slices.Min(slices.Collect(maps.Keys(r.FailedRequests)))
+		return node + " sent no probe: " + r.FailedRequests[node]
+	}
+	for _, node := range r.MissingAnnouncers {
+		if why := r.obs.Reports.Unread[node]; why != "" && !r.obs.Problems.Explains(node) {
+			return node + " sent no probe: " + why
+		}
+	}
+	return ""
 }
 
 // CountProbed returns the number of Services whose IPs were all probed.

@@ -8,6 +8,12 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/cli/diagnose/finding"
 )
 
+// PartialResult is the result of the other probes of an IP, if no TCP probe has taken its clients' path.
+type PartialResult struct {
+	ResolutionFailed bool // ARP or NDP has failed
+	PodsAnswer       bool // the pods accept direct connections
+}
+
 // NotProbed maps each Service that is reported as not probed to the reason.
 type NotProbed map[string]string
 

@@ -42,6 +42,9 @@ type Service struct {
 	// outside the sample.
 	NotProbed map[string]string `json:"-"`
 
+	// Partial has an element for each IP in NotProbed for which probes were requested.
+	Partial map[netip.Addr]PartialResult `json:"-"`
+
 	Notes []string `json:"-"` // the notes in the message of the Allocated condition
 
 	byAddress map[netip.Addr][]finding.Finding
