@@ -88,7 +88,7 @@ func (c routedCase) run(t *testing.T, line string) (printed string, failed bool,
 	a.objects[userPath], a.objects[acceptedPath] = document, document
 	var pages []http.HandlerFunc
 	for i := range 3 {
-		pages = append(pages, samples.PagesOf(c.page(t, i), nil))
+		pages = append(pages, probing(c.page(t, i), func(*debugapi.CheckedLink) {}))
 	}
 	out, err := command(t, append(strings.Fields(line), "--kubeconfig", a.serve(t), "--announcer-url", samples.ByNode(t, pages...))...)
 	if err != nil {

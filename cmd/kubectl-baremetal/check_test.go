@@ -111,7 +111,7 @@ func TestCheckChoosesAddresses(t *testing.T) {
 func TestCheckReportsThatNoProbeWasSent(t *testing.T) {
 	p := samples.Plan(t)
 	out, err := command(t, "check", "shop/s1", "--kubeconfig", newAPI(t).serve(t), "--announcer-url", samples.Announcer(t, func(int) debugapi.Plan { return p }))
-	if !regexp.MustCompile(`unknown +ask +n\d sent no probe`).MatchString(out) || err != nil {
+	if !regexp.MustCompile(`unknown +ask +n\d sent no probe`).MatchString(out) || err == nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -155,7 +155,7 @@ func TestOnlyARefusalGetsWhatTheNamespaceShows(t *testing.T) {
 			s.objects["/api/v1/namespaces/kube-system/pods"] = v1.PodList{Items: []v1.Pod{announcerPod("n2")}}
 			s.objects[portForward] = test.response
 			for _, name := range []string{"explain", "check"} {
-				out := says(t, s.serve(), name+" shop/web", "error: the announcer on n2: forward a port", "!problem")
+				out := says(t, s.serve(), name+" shop/web", "the announcer on n2: forward a port", "!problem")
 				if strings.Contains(out, "ready pods 3") != test.added {
 					t.Errorf("want the namespace's objects: %t, got:\n%s", test.added, out)
 				}

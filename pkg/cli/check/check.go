@@ -69,7 +69,8 @@ error then has what the Service's namespace shows.
 After two seconds, it shows how many IPs it has probed, if the standard error is a
 terminal.
 
-Exit code: 0; 1 if a step fails or the announcers are unreachable.`
+Exit code: 0; 1 if a step fails, the announcers are unreachable, or no request for
+probes is answered.`
 
 const checkExamples = `  kubectl baremetal check web -n shop
   kubectl baremetal check 192.0.2.100
@@ -110,7 +111,7 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 	result := checkResult{Addresses: probecheck.Traces(m, services), Pending: []pending{}, allTables: len(args) > 0}
 	switch {
 	case m.Reports.Err != nil:
-		err = diagnose.WhyNoAnnouncer(m)
+		err = cmp.Or(diagnose.NothingVerified(m), diagnose.WhyNoAnnouncer(m))
 	case m.Probes.Why != "":
 		err = errors.New(m.Probes.Why)
 	case format.IsText():
@@ -136,7 +137,7 @@ func run(cmd *cobra.Command, c *cluster.Cluster, args []string, format output.Fo
 	if result.failed() {
 		return errors.New("a step failed")
 	}
-	return nil
+	return diagnose.NothingVerified(m)
 }
 
 // read reads and probes the cluster, and shows the progress meanwhile.

@@ -50,7 +50,9 @@ NetworkPolicies and the EndpointSlices of all namespaces. It also lists the netw
 policies of Cilium, Calico and policy.networking.k8s.io, if the cluster has these APIs.
 
 Exit code: 0, even if Services are not served; 1 if the cluster cannot be read or,
-with --exit-code, if a check fails.`
+with --exit-code, if a check fails or nothing was verified. Nothing is verified if
+announcers are needed and none responds, or if no request for probes is answered. A
+missing permission to query the announcers changes no exit code.`
 
 const statusExamples = `  kubectl baremetal status
   kubectl baremetal status -o json | jq -r '.trouble[].service'`
@@ -77,7 +79,7 @@ type Summary struct {
 
 // NewCommand returns the status command.
 func NewCommand(c *cluster.Cluster) *cobra.Command {
-	var last Summary
+	var failure error // of the last complete read, for --exit-code
 	var tryAll bool
 	var cmd *cobra.Command
 	cmd = watchable(c, &cobra.Command{
@@ -102,15 +104,18 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 		if scope.Try == nil {
 			m.Probes.Why = "--watch sends probes only with --try-all"
 		}
-		last = newSummary(m)
-		return last, nil
+		summary := newSummary(m)
+		if ctx.Err() == nil { // Ctrl-C ends --watch, and cancels its requests
+			failure = summary.failure(m)
+		}
+		return summary, nil
 	})
 	cmd.Flags().BoolP("all-namespaces", "A", false, "no effect: status always covers all namespaces")
 	cmd.Flags().BoolVar(&tryAll, "try-all", false, gather.TryAllUsage)
-	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 1 if a check fails")
+	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 1 if a check fails, or nothing was verified")
 	cmd.PostRunE = func(*cobra.Command, []string) error {
-		if *exitCode && finding.Worst(last.rows) == finding.Fail {
-			return errors.New("a check failed")
+		if *exitCode {
+			return failure
 		}
 		return nil
 	}
@@ -141,6 +146,14 @@ func newSummary(m *model.Cluster) Summary {
 		Checks: r.Checks, Pools: Pools(m), Services: len(r.Services), Probed: r.Probed, Unchecked: r.Unchecked,
 		Failing: r.Failing, Idle: r.Idle, Unread: r.Unread, Warnings: r.Warnings, Others: r.Others, rows: r.Rows(),
 	}
+}
+
+// failure returns the error of --exit-code for s, the summary of m, or nil if the cluster passes.
+func (s Summary) failure(m *model.Cluster) error {
+	if finding.Worst(s.rows) == finding.Fail {
+		return errors.New("a check failed")
+	}
+	return diagnose.NothingVerified(m)
 }
 
 // Print prints the health checks, the pools, and the Services that are not served.
