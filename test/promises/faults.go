@@ -5,6 +5,8 @@ const (
 	// ScenarioTest reproduces known faults in the simulator. It has a scenario for each fault that
 	// refers to it.
 	ScenarioTest = "test/simulator TestKnownFaults"
+	// bootTest reproduces the faults of a node whose pod network comes up late.
+	bootTest = "test/simulator TestKnownFaultsAfterABoot"
 	// byChance is the test that occasionally hits the faults which have no scenario.
 	byChance = "test/simulator TestRandomFaults"
 )
@@ -114,6 +116,13 @@ var known = []Fault{
 			"not affected. Use the policy Cluster if no request may fail.",
 	},
 	{
+		Name: "ips-return-before-pod-network", Test: bootTest, Mode: Layer2,
+		When: "With `placement: hash` or `prefer`, a node reboots cleanly, and one of its own pods, such as a DaemonSet's, is " +
+			"ready before its routes to other nodes' pods.",
+		What: "A probe reaches that pod and ends the hold-down, so the node takes its IPs back. Requests for other nodes' pods " +
+			"fail until the routes exist. Drain the node for the reboot, and undrain it once `members` no longer shows `(booted)`.",
+	},
+	{
 		Name: "heal-meets-announcement", Test: "test/simulator TestHealMeetsAnAnnouncement", Mode: Layer2,
 		When: "A partition heals after a node on the smaller side has probed for an IP, but before it announces the IP.",
 		What: "Clients send traffic to the wrong node for 10 ms.",
@@ -157,6 +166,12 @@ var known = []Fault{
 		What: "The node drops SYNs until kube-proxy has the rules, and clients retransmit them. That usually takes up to a " +
 			"second, but can take about 40 s after an outage of the API server. The route is not delayed, because a " +
 			"rollout may withdraw all other routes in the meantime.",
+	},
+	{
+		Name: "aggregate-before-pod-network", Test: bootTest, Mode: BGP,
+		When: "With `aggregationLength`, a node boots, and is the only node that can advertise one IP of an aggregate.",
+		What: "The node advertises the aggregate at once. Its share of the requests to the other IPs fails until its pod " +
+			"network is up. Advertise host routes too.",
 	},
 	{
 		Name: "cordoned-node-advertises-again", Test: ScenarioTest, Mode: BGP,
@@ -206,6 +221,13 @@ var known = []Fault{
 		When: "An admission webhook for `services/status` hangs for 10 s, its default timeout, even with `failurePolicy: Ignore`.",
 		What: "New Services stay pending, because the controller cancels each write after 10 s. Repair the webhook, or lower its " +
 			"`timeoutSeconds`.",
+	},
+	{
+		Name: "next-node-leaves-after-a-boot", Test: bootTest, Mode: BothModes,
+		When: "A node has just booted, and another is drained by the annotation, by a cordon or with `--wait=false`. With BGP, " +
+			"no third node can advertise the IP.",
+		What: "The booted node takes over, and requests for other nodes' pods fail until its pod network is up. Use `kubectl " +
+			"baremetal drain`, or wait until `members` no longer shows `(booted)`.",
 	},
 	{
 		Name: "syn-repeated-after-two-moves", Mode: BothModes,
@@ -281,6 +303,12 @@ var known = []Fault{
 		When: "With BGP, two failures occur within 30 s of each other.",
 		What: "The timers can add up, so the routes and `Announced` can be wrong for an extra 10 s per failure. For example, a " +
 			"node waits longer before it reconnects if its last session was short.",
+	},
+	{
+		Name: "booted-nodes-finish-in-turn", Test: "test/simulator TestBootedNodesFinishWaitingInTurn", Combined: true,
+		When: "With BGP, all nodes that can advertise an IP boot within 30 s, while another announcer stays up.",
+		What: "They all advertise the IP at once. When the first has finished its wait, the others withdraw the route until they " +
+			"have finished too. The IP stays reachable, but connections can be reset.",
 	},
 	{
 		Name: "late-write-of-a-sharer", Combined: true,
