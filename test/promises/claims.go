@@ -25,6 +25,7 @@ var exact = []Claim{
 		Says: "A drain, a rebalance and a Service's rollout reset no TCP connection.",
 		Page: "docs/reference/failover.md", Words: "TCP connections survive",
 		Conditions: "The nftables rules are enabled, the Node addresses share a subnet, and the connection ends within linger. " +
+			"No node boots, joins or is replugged meanwhile. " +
 			"If Cilium replaces kube-proxy: layer 2, no XDP, the new owner's eBPF program runs without a gap, " +
 			"the connection began on the latest former owner, and the address does not move again.",
 		Tests: []string{

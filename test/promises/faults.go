@@ -217,10 +217,10 @@ var known = []Fault{
 			"you correct the sysctl, or another node is undrained or has recovered.",
 	},
 	{
-		Name: "ignored-webhook-hangs", Mode: BothModes, Lasting: true,
-		When: "An admission webhook for `services/status` hangs for 10 s, its default timeout, even with `failurePolicy: Ignore`.",
-		What: "New Services stay pending, because the controller cancels each write after 10 s. Repair the webhook, or lower its " +
-			"`timeoutSeconds`.",
+		Name: "ignored-webhook-hangs", Mode: BothModes,
+		When: "An admission webhook for `services/status` hangs, and has `failurePolicy: Ignore`.",
+		What: "IPs and conditions come late, because each write waits for the webhook's timeout, 10 s by default. Repair the " +
+			"webhook, or lower its `timeoutSeconds`.",
 	},
 	{
 		Name: "next-node-leaves-after-a-boot", Test: bootTest, Mode: BothModes,
@@ -228,6 +228,19 @@ var known = []Fault{
 			"no third node can advertise the IP.",
 		What: "The booted node takes over, and requests for other nodes' pods fail until its pod network is up. Use `kubectl " +
 			"baremetal drain`, or wait until `members` no longer shows `(booted)`.",
+	},
+	{
+		Name: "migrated-vm-is-drained", Mode: BothModes,
+		When: "With the nftables rules, a virtual machine behind a Service with the policy Local migrates to another node, as " +
+			"with KubeVirt. The same applies to any such pod that ends without closing its connections.",
+		What: "The open connections hang, because their packets still go to the previous node until `linger` has passed. Give " +
+			"the Services of virtual machines an advertisement with `linger: 0s`.",
+	},
+	{
+		Name: "returning-node-missed-a-move", Mode: BothModes,
+		When: "A node boots, joins or is replugged while another node is draining connections, and then receives the IP's traffic.",
+		What: "The node has missed the move, and may reset the draining connections. Run `drain --wait-connections` before you " +
+			"bring another node back.",
 	},
 	{
 		Name: "syn-repeated-after-two-moves", Mode: BothModes,
@@ -309,6 +322,12 @@ var known = []Fault{
 		When: "With BGP, all nodes that can advertise an IP boot within 30 s, while another announcer stays up.",
 		What: "They all advertise the IP at once. When the first has finished its wait, the others withdraw the route until they " +
 			"have finished too. The IP stays reachable, but connections can be reset.",
+	},
+	{
+		Name: "restart-beside-a-booted-node", Combined: true,
+		When: "With BGP, a node has just booted, and the only other announcer that advertises an IP restarts.",
+		What: "The booted node advertises the IP until that announcer is back. Its share of the requests fails if its pod network " +
+			"is not up yet.",
 	},
 	{
 		Name: "late-write-of-a-sharer", Combined: true,
