@@ -102,3 +102,15 @@ func TestDrainThatIsInterruptedWhileItWaitsChangesNothing(t *testing.T) {
 		t.Errorf("drain returns %v after the writes %s, want a cancellation and no write", err, a.writes())
 	}
 }
+
+// A probe of the node's own pod may end its hold-down before its pod network is up.
+func TestRebalanceWaitsForABootedNode(t *testing.T) {
+	a, p := newAPI(t), planWithHomes(t, 0)
+	p.World.Members[0].Booted, p.World.Nodes[0].Labels = true, nil
+	flags := []string{"--kubeconfig", a.serve(t), "--announcer-url", samples.Announcer(t, func(int) debugapi.Plan { return p })}
+	says(t, flags, "rebalance --settle-timeout 1s", "node n1 has just booted", "so nothing was moved")
+	says(t, flags, "rebalance --dry-run", "would move from n3 to n1", "!booted")
+	if writes := a.writes(); len(writes) > 0 {
+		t.Errorf("it wrote %v", writes)
+	}
+}

@@ -32,7 +32,7 @@ const rebalanceHelp = `Spread the layer 2 IPs evenly over the nodes. Run it afte
 joined, because existing IPs do not move to such a node automatically.
 
 It first waits for nodes that are starting, settling (in hold-down) or just undrained,
-so that no IP has to move twice.
+so that no IP has to move twice. It also waits for the pod network of a booted node.
 
 It then assigns one IP at a time to a new node, and waits until that node announces it.
 No ARP or NDP request is lost. Without the nftables rules (Helm value datapath=false),
@@ -122,10 +122,10 @@ func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclien
 		if err != nil {
 			return p, err
 		}
-		switch coming := sanitize.Line(output.ShortList(joiningNodes(ctx, client, p))); {
+		switch coming := sanitize.Line(output.ShortList(o.joiningNodes(ctx, client, p))); {
 		case coming == "":
 			return p, nil
-		case o.dryRun || o.settleTimeout == 0:
+		case !o.waits():
 			fmt.Fprintf(w, "%s, and gets no addresses: rebalance again later\n", coming)
 			return p, nil
 		case time.Since(began) > o.settleTimeout:
@@ -142,9 +142,12 @@ func (o rebalanceOptions) waitUntilSettled(ctx context.Context, client kubeclien
 	}
 }
 
+func (o rebalanceOptions) waits() bool { return !o.dryRun && o.settleTimeout != 0 }
+
 // joiningNodes returns a message for each node that is not eligible for IPs yet but soon will be,
-// for example because its announcer is starting.
-func joiningNodes(ctx context.Context, client kubeclient.Client, p debugapi.Plan) (out []string) {
+// for example because its announcer is starting. A booted node is eligible once a probe has ended its
+// hold-down, although its pod network may not be up yet. So it counts only if the command waits.
+func (o rebalanceOptions) joiningNodes(ctx context.Context, client kubeclient.Client, p debugapi.Plan) (out []string) {
 	s, err := p.Snapshot()
 	if err != nil {
 		return nil // rebalanceSteps reports the error
@@ -157,6 +160,8 @@ func joiningNodes(ctx context.Context, client kubeclient.Client, p debugapi.Plan
 			out = append(out, "node "+m.Name+" is still settling")
 		case m.Passive || m.Away || m.Draining:
 			out = append(out, "node "+m.Name+" is not eligible yet")
+		case m.Booted && o.waits():
+			out = append(out, "node "+m.Name+" has just booted")
 		}
 	}
 	for _, t := range reports.FromPlan(p).Problems(time.Now()) {
