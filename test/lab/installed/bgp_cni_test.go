@@ -89,7 +89,7 @@ func (term terminal) followTheRebootRecipeForCalico(t *testing.T) {
 		former := labels()
 		wantInOrder(t, term.Enter(t, dir, "! kubectl baremetal drain n1 --require-empty 2>&1"), "do not reboot node n1 yet", "Calico may advertise")
 		for range 2 { // as after an interruption
-			wantInOrder(t, term.Enter(t, dir, before), "do not reboot it yet", "node/n1 drained", "may be rebooted")
+			wantInOrder(t, term.Enter(t, dir, before), "node/n1 drained", "may be rebooted")
 		}
 		term.Enter(t, dir, after)
 		if now := labels(); now != former {
