@@ -294,8 +294,8 @@ var ours = map[string][]string{
 	},
 	"pkg/cli/drain": {
 		"pkg/cli/cluster", "pkg/cli/gather", "pkg/cli/kubeclient", "pkg/cli/model", "pkg/cli/query",
-		"pkg/cli/reports", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/election", "pkg/announcer/plan",
-		"pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
+		"pkg/cli/reports", "internal/kubenode", "internal/output", "internal/sanitize", "internal/shell", "pkg/announcer/election",
+		"pkg/announcer/plan", "pkg/announcer/report/debugapi", "pkg/announcer/serviceproxy", "pkg/cloudprovider/balancer", "pkg/config",
 	},
 	"pkg/cli/dump": {
 		"pkg/cli/cluster", "pkg/cli/doctor", "pkg/cli/gather", "pkg/cli/history", "pkg/cli/kubeclient",
