@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -118,5 +119,19 @@ func TestStatusWatchIgnoresTheRequestsThatAnInterruptCancels(t *testing.T) {
 	}
 	if err := run(ctx, append(s.serve(), "status", "--watch", "--exit-code"), &printed, io.Discard); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestStatusFailsIfItIsInterrupted(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	s := newStage(t)
+	s.fails = func(string, *http.Request) bool {
+		time.Sleep(time.Second) // lets the requests to the API server finish
+		interrupt()
+		return true
+	}
+	if err := run(ctx, append(s.serve(), "status", "--exit-code"), io.Discard, io.Discard); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want a cancellation", err)
 	}
 }

@@ -105,8 +105,11 @@ func NewCommand(c *cluster.Cluster) *cobra.Command {
 			m.Probes.Why = "--watch sends probes only with --try-all"
 		}
 		summary := newSummary(m)
-		if ctx.Err() == nil { // Ctrl-C ends --watch, and cancels its requests
+		switch interrupted := cluster.Interrupted(ctx); {
+		case interrupted == nil:
 			failure = summary.failure(m)
+		case !scope.Repeated: // a signal is the normal end of --watch
+			return nil, interrupted
 		}
 		return summary, nil
 	})
