@@ -123,6 +123,7 @@ var groups = map[string]group{
 			"TestEditsRightAfterCreationLoseNoAddress",
 			"TestFightOverAStatusIsPacedAndTold",
 			"TestFinalizerOfAnotherControllerStaysUntilTheUserRemovesIt",
+			"TestIgnoredWebhookThatHangsBlocksNoService",
 			"TestLeaderThatLosesItsLeaseGivesNothingTwice",
 			"TestNamespaceIsDeletedWhetherACCMRunsOrNot",
 			"TestNodePortsAreNotNeeded",
