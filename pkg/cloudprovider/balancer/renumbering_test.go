@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,8 +19,9 @@ import (
 func renumbering(pools []randomPool, i int, placed []replayService) []replayStep {
 	old, successor := pools[i], pools[i]
 	successor.number, successor.size = 9, 20
-	editsAll := strings.Contains(old.keys, "autoAssign: false") || slices.ContainsFunc(pools, func(p randomPool) bool {
-		return p.isPublic() && (p.priority > old.priority || p.priority == old.priority && p.number < old.number)
+	isRestricted := regexp.MustCompile(`autoAssign: false|namespaces|Selector`).MatchString(old.keys)
+	editsAll := isRestricted || slices.ContainsFunc(pools, func(p randomPool) bool {
+		return p.priority > old.priority || p.priority == old.priority && p.number < old.number
 	})
 	pools = slices.Insert(slices.Clone(pools), i+1, successor)
 
@@ -32,6 +34,11 @@ func renumbering(pools []randomPool, i int, placed []replayService) []replayStep
 			s.Annotations = maps.Clone(s.Annotations)
 			delete(s.Annotations, lbrequest.AnnotationAddresses)
 			s.Annotations[lbrequest.AnnotationPool] = successor.name()
+			for _, other := range pools {
+				if other.number != old.number && slices.ContainsFunc(s.IPs, other.contains) {
+					s.Annotations[lbrequest.AnnotationPool] += "," + other.name()
+				}
+			}
 			steps = append(steps, replayStep{Edit: &s})
 		}
 	}
@@ -79,6 +86,21 @@ func TestRenumberingBesideAPublicPool(t *testing.T) {
 				t.Errorf("got %s, want %s", got, tt.want)
 			}
 		})
+	}
+}
+
+// Neither Service requests its pool, and step 3 alone would give it an IP of the other pool.
+// The new private pool does not select the first Service, which therefore keeps its IP.
+func TestRenumberingKeepsAnAdoptedServiceOnItsSide(t *testing.T) {
+	for old, lanKeys := range []string{", namespaces: [office]", ""} {
+		pools := []randomPool{{number: 1, size: 9, v4: true, keys: lanKeys}, {number: 2, size: 9, v4: true, public: true}}
+		adopted := replayService{Namespace: "shop", Name: "web", Annotations: map[string]string{}, Port: 80, Reason: "Adopted",
+			Families: []v1.IPFamily{v1.IPv4Protocol}, IPs: []netip.Addr{netip.MustParseAddr(pools[old].addresses(1)[0])}}
+		cluster := replayCluster{Config: poolsDocument(pools), Services: []replayService{adopted}}
+		got := replayJob{cluster, [][]replayStep{renumbering(pools, old, cluster.Services)}}.run(t)[0][0].IPs
+		if want := []string{"[10.0.1.1]", "[198.18.9.1]"}[old]; fmt.Sprint(got) != want {
+			t.Errorf("%s moves to %s, want %s", adopted.IPs, got, want)
+		}
 	}
 }
 
