@@ -19,7 +19,8 @@ const (
 // next returns the Service whose pending condition should be written next, and when it is due.
 // Among the changes that are due, corrections of NoAnnouncer come first, then failures and other
 // status changes, then moves that change a home (assigned node), then plain moves, because losing one
-// node can move thousands of addresses.
+// node can move thousands of addresses. A Service whose last write has failed comes after all others,
+// because each failure pauses all writes.
 func (c *Conditions) next() (key string, due time.Time, found bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -29,6 +30,7 @@ func (c *Conditions) next() (key string, due time.Time, found bool) {
 		at := c.due(k, p)
 		order := cmp.Or(
 			later(at, now).Compare(later(due, now)), // all overdue changes count as equal
+			falseFirst(c.hasFailed(k), c.hasFailed(key)),
 			falseFirst(first.correctsNoAnnouncer(), p.correctsNoAnnouncer()),
 			falseFirst(p.moved, first.moved),
 			falseFirst(first.rehomes, p.rehomes),
@@ -44,6 +46,9 @@ func (c *Conditions) next() (key string, due time.Time, found bool) {
 	}
 	return key, due, found
 }
+
+// hasFailed reports whether the last write for Service key was refused or has failed.
+func (c *Conditions) hasFailed(key string) bool { return !c.refused[key].until.IsZero() }
 
 // falseFirst is a comparison that sorts false before true.
 func falseFirst(a, b bool) int {

@@ -753,3 +753,14 @@ func TestHomeWithoutQuorumIsReportedOnceTheMembersAreSteady(t *testing.T) {
 		})
 	})
 }
+
+// With two such Services, one is due again after each pause, and would always precede a move.
+func TestServiceWhoseWriteHasFailedComesAfterAMove(t *testing.T) {
+	c := &Conditions{
+		pending: map[string]pendingChange{"web/failing": {}, "web/moved": {moved: true}},
+		refused: map[string]refusal{"web/failing": {until: time.Now().Add(-time.Second)}},
+	}
+	if key, _, _ := c.next(); key != "web/moved" {
+		t.Errorf("%s is written next, want web/moved", key)
+	}
+}
