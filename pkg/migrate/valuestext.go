@@ -33,8 +33,9 @@ var (
 		strings.Join(slices.Concat(kubeVIPVariables, kubeVIPPoolPrefixes), "|") + `)[\w-]*)["']?:`)
 
 	// kubeVIPPattern matches text with kube-vip's environment, in a pod or in Helm values, even if it is
-	// not valid YAML.
-	kubeVIPPattern = regexp.MustCompile(`(?s)\benv["']?:.*[\s{,"'](?:` + strings.Join(kubeVIPOwnVariables, "|") + `)`)
+	// not valid YAML. A variable counts as a key or as the value of name, and not in another tool's template.
+	kubeVIPPattern = regexp.MustCompile(strings.ReplaceAll(`(?s)\benv["']?:.*(?:[\s{,"']VARIABLE[\w-]*["']?:|\bname["']?:\s*["']?VARIABLE)`,
+		"VARIABLE", "(?:"+strings.Join(kubeVIPOwnVariables, "|")+")"))
 )
 
 // ownerIn returns the owner of the values below the mapping n, which is at p. A chart's name counts for

@@ -114,3 +114,9 @@ func TestInvalidValuesOfMetalLBAreNoted(t *testing.T) {
 		t.Errorf("the error %v, and the notes %v", err, r.Notes)
 	}
 }
+
+func TestAnotherToolsTemplateIsNotTakenForKubeVIP(t *testing.T) {
+	if _, err := importBesidePool("env:\n\tURL: https://{{ vip_address }}/\n"); err != nil {
+		t.Error(err)
+	}
+}
