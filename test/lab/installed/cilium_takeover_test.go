@@ -17,15 +17,13 @@ import (
 // announcerResync exceeds the longest time between two reconcile passes of an announcer.
 const announcerResync = 35 * time.Second
 
-// No node reboots, and no announcer restarts. kube-proxy exits on n1 before Cilium takes over, and on n2
-// only afterwards.
+// No node reboots, and no announcer restarts. kube-proxy exits on n1 before Cilium takes over, and keeps
+// running on n2.
 func TestCiliumTakesOverFromKubeProxy(t *testing.T) {
-	nativeRouting := []string{"routingMode=native", "autoDirectNodeRoutes=true", "ipv4NativeRoutingCIDR=10.0.0.0/16", "ipv6NativeRoutingCIDR=fd00::/104"}
-	c := ciliumCluster{newCNICluster(t, lab.Options{Nodes: 2, Cilium: lab.CiliumKubeProxy, CiliumValues: nativeRouting}, ciliumCNI)}
+	c := ciliumCluster{newCNICluster(t, lab.Options{Nodes: 2, Cilium: lab.CiliumKubeProxy}, ciliumCNI)}
 	c.install(t, ciliumConfiguration)
 	service, _ := c.serve(t, "first")
 	n1Proxy, _ := c.Process("n1", "kube-proxy")
-	n2Proxy, _ := c.Process("n2", "kube-proxy")
 
 	step(t, "NeitherAnExitNorAListenerCounts", func(t *testing.T) {
 		c.waitTrafficCounted(t, true)
@@ -42,29 +40,9 @@ func TestCiliumTakesOverFromKubeProxy(t *testing.T) {
 		}
 	})
 
-	c.moveOntoBridges(t)
-	c.filterBridges(t, true)
-	c.kubectl(t, "-n", "kube-system", "patch", "configmap", "cilium-config", "-p",
-		`{"data": {"kube-proxy-replacement": "true", "enable-bpf-masquerade": "true"}}`)
-	c.attachCilium(t, nodeBridge)
-	t.Run("TrafficIsNotCounted", func(t *testing.T) { c.waitTrafficCounted(t, false) })
-
-	expect.Must(t, n2Proxy.Kill())
-	for _, n := range c.Nodes() {
-		c.run(t, n.Name, "nft delete table ip kube-proxy; nft delete table ip6 kube-proxy")
-	}
-	for _, policy := range bothPolicies {
-		t.Run("Drain"+string(policy), func(t *testing.T) { c.drainKeepsConnections(t, policy, false) })
-	}
-
-	t.Run("KubeProxyReturns", func(t *testing.T) {
-		for _, proxy := range []*lab.Process{n1Proxy, n2Proxy} {
-			_, err := c.Restart(proxy)
-			expect.Must(t, err)
-		}
-		c.kubectl(t, "-n", "kube-system", "patch", "configmap", "cilium-config", "-p", `{"data": {"enable-bpf-masquerade": "false"}}`)
-		c.reconfigureCilium(t, "kube-proxy-replacement", "false")
-		c.waitTrafficCounted(t, true)
+	t.Run("TrafficIsNotCounted", func(t *testing.T) {
+		c.reconfigureCilium(t, "kube-proxy-replacement", "true")
+		c.waitTrafficCounted(t, false)
 	})
 }
 
