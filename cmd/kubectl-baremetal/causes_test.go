@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
@@ -19,6 +20,9 @@ import (
 	"github.com/ccm-baremetal/ccm-baremetal/pkg/config"
 	"github.com/ccm-baremetal/ccm-baremetal/test/samples"
 )
+
+// noCheckFailed is how status --exit-code ends if all checks pass, but the test serves no announcer.
+const noCheckFailed = "error: nothing was verified: no announcer runs"
 
 // healthyCluster returns a healthy fake cluster and its only Service, shop/s1, which selects app=web.
 func healthyCluster(t *testing.T) (*api, *v1.Service) {
@@ -64,7 +68,12 @@ func TestServiceWithoutEndpointsGetsItsCause(t *testing.T) {
 		c.edit(a)
 		flags := []string{"--kubeconfig", a.serve(t)}
 		says(t, flags, "status", c.says, "error: <nil>")
-		if out, err := command(t, append(flags, "status", "-o", "name", "--exit-code")...); (out == "") != c.idle || (err == nil) != c.idle {
+		want := "error: a check failed"
+		if c.idle {
+			want = noCheckFailed
+		}
+		out, err := command(t, append(flags, "status", "-o", "name", "--exit-code")...)
+		if (out == "") != c.idle || !strings.HasPrefix(fmt.Sprint("error: ", err), want) {
 			t.Errorf("%s: status names %q, and ends with %v", c.says, out, err)
 		}
 	}

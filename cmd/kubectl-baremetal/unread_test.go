@@ -178,7 +178,7 @@ func TestServiceWhoseBackendsCannotBeReadIsNeitherIdleNorBroken(t *testing.T) {
 			c.forbid(forbidden...)
 			flags := []string{"--kubeconfig", c.serve(t)}
 			says(t, flags, "status --exit-code", "services unknown 1 of ours, 1 not checked", reason, "no role allows it",
-				"!without pods", "!not served", "error: <nil>")
+				"!without pods", "!not served", noCheckFailed)
 			says(t, flags, "services", reason)
 			says(t, flags, "doctor", "unknown services team-0/web", reason)
 			says(t, flags, "ui --once", "It is not known whether all Services are served", reason, "!>no pods<", "!>not served<")
@@ -213,7 +213,7 @@ func TestWorkloadListsThatTimeOutAreReported(t *testing.T) {
 		c.ServeHTTP(w, r)
 	})
 	says(t, []string{"--kubeconfig", os.DevNull, "--server", server}, "status --exit-code",
-		"services unknown 12 of ours, 12 not checked", "not checked: team-0/web, team-1/web", "list StatefulSets: timed out", "--request-timeout", "!without pods", "error: <nil>")
+		"services unknown 12 of ours, 12 not checked", "not checked: team-0/web, team-1/web", "list StatefulSets: timed out", "--request-timeout", "!without pods", noCheckFailed)
 }
 
 func TestImportShowsWhyTheServerRefusesARead(t *testing.T) {
