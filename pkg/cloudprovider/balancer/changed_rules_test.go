@@ -25,15 +25,19 @@ func (d difference) staysPrivateDespiteKey() bool {
 	})
 }
 
-// belongsOnlyToOtherNamespaces reports whether another namespace has a with the previous release, and no
-// Service of this namespace has it both before and after the script.
+// belongsOnlyToOtherNamespaces reports whether another namespace has a with the previous release or requests
+// it in an edit, and no Service of this namespace has it both before and after the script.
 func (d difference) belongsOnlyToOtherNamespaces(a netip.Addr) bool {
 	isOutsider := func(s replayService) bool { return s.Namespace != d.svc.Namespace && slices.Contains(s.IPs, a) }
 	isNeighbour := func(s replayService) bool {
 		other := d.differenceOf(s)
 		return s.Namespace == d.svc.Namespace && slices.Contains(s.IPs, a) && slices.Contains(other.had, a) && !other.isCreated()
 	}
-	return slices.ContainsFunc(d.was, isOutsider) && !slices.ContainsFunc(d.is, isNeighbour)
+	isOutsidersRequest := func(step replayStep) bool {
+		return step.Edit != nil && step.Edit.Namespace != d.svc.Namespace && slices.Contains(step.Edit.requested(), a)
+	}
+	hasOutsider := slices.ContainsFunc(d.was, isOutsider) || slices.ContainsFunc(d.steps, isOutsidersRequest)
+	return hasOutsider && !slices.ContainsFunc(d.is, isNeighbour)
 }
 
 // privatePoolComesFirst reports whether a private pool precedes all public pools, among the active
