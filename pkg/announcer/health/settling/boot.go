@@ -16,8 +16,8 @@ type Boot struct {
 // differsFrom reports whether b and other are both known, and are not the same boot.
 func (b Boot) differsFrom(other Boot) bool { return b.ID != "" && other.ID != "" && b != other }
 
-// BootRecord is what an announcer stores about the boot in which it runs. The zero value proves no
-// boot.
+// BootRecord identifies the boot in which an announcer runs, and is stored in the state file. The zero
+// value proves no boot.
 type BootRecord struct {
 	Boot
 
